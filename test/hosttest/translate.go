@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"theseus/internal/base/lists"
 	"theseus/internal/etcd/setting"
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/host/executor"
@@ -33,6 +34,28 @@ func OldSettings(random *rand.Rand) []Written {
 		{"enable-v2", "true"}, {"log-package-levels", "etcdmain=DEBUG"}, {"max-wals", "7"},
 		{"experimental-backend-bbolt-freelist-type", "map"},
 	}
+	return someOf(random, all)
+}
+
+// SettingsOf returns a random choice of settings with which etcd 3.minor starts, in a random order. Each is changed on
+// the way to 3.7, or is the successor of one that is.
+func SettingsOf(random *rand.Rand, minor int) []Written {
+	release := version.V(3, minor, 0)
+	all := lists.Filter([]Written{
+		{"ca-file", "ca.pem"}, {"log-output", "stdout"}, {"cors", "http://a.example"}, {"debug", "true"}, {"logger", "capnslog"},
+		{"enable-v2", "true"}, {"log-package-levels", "etcdmain=DEBUG"}, {"proxy", "off"}, {"v2-deprecation", "not-yet"},
+		{"experimental-backend-bbolt-freelist-type", "map"}, {"experimental-compaction-batch-limit", "500"},
+		{"experimental-watch-progress-notify-interval", "5s"}, {"experimental-corrupt-check-time", "1h0m0s"},
+		{"experimental-initial-corrupt-check", "true"}, {"experimental-enable-lease-checkpoint", "true"},
+		{"experimental-memory-mlock", "true"}, {"feature-gates", "SetMemberLocalAddr=true"}, {"max-wals", "7"},
+	}, func(w Written) bool {
+		retired := slices.ContainsFunc(setting.RetiredValues, func(r setting.RetiredValue) bool { return r.Flag == w.Name && r.Until < minor })
+		return setting.Reads(release, w.Name, "") && !retired && (w.Name != "cors" || minor < 4)
+	})
+	return someOf(random, all)
+}
+
+func someOf(random *rand.Rand, all []Written) []Written {
 	shuffle := func() { random.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] }) }
 	shuffle()
 	all = append(all[:1+random.IntN(len(all))], Written{"name", "a"}, Written{"initial-cluster-token", Secret})

@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 
-	"theseus/internal/base/lists"
 	"theseus/internal/etcd/secret"
 	"theseus/internal/etcd/version"
 )
@@ -87,25 +86,10 @@ func (t *Translation) For(m Member, to version.Version) []Change {
 	if t == nil {
 		return nil
 	}
-	if !t.Reversed {
+	if !t.Reversed || len(t.Undo) != len(t.Changes) {
 		return t.Changes
 	}
-	kept := &Translation{}
-	for _, c := range t.Changes {
-		wrote, _ := lists.Find(t.Undo, func(u Change) bool { return u.Flag == c.Flag })
-		if now := m.spelled(c.Flag); len(now) == 0 || now[0].has(wrote.Value) || now[0].has(c.Value) {
-			kept.add(c, wrote)
-		}
-	}
-	if to.IsZero() {
-		return kept.Changes
-	}
-	m = m.With(kept.Changes)
-	rest := &translator{Hop: Hop{To: to}, before: m, now: m, lossless: true}
-	rest.each(func(s Setting) bool { // any other variable or key may be one that this release has always ignored
-		return s.Source == FromFlag || slices.ContainsFunc(t.Changes, func(c Change) bool { return c.Flag == s.Name })
-	})
-	return Join(kept, &rest.out).Changes
+	return t.following(m, Member{}, to)
 }
 
 // With returns the settings after the changes. It does not tell where their words or lines would be.

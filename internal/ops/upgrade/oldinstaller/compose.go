@@ -38,7 +38,7 @@ func (s *site) compose(ctx context.Context) (found []Trap, err error) {
 		return append(found, outdated...), err
 	}
 	t, err := composeTrap(ctx, project, edit)
-	t.Fatal = forward
+	t.Fatal = true
 	return append(found, t), err
 }
 

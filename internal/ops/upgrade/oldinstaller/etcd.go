@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"theseus/internal/base/lists"
-	"theseus/internal/etcd/setting"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/executor/manual"
 	"theseus/internal/ops/inventory"
@@ -37,31 +36,18 @@ func (m Member) before() executor.Program {
 // moved reports whether the member's installer may know of another program than the member has.
 func (m Member) moved() bool { return m.Theseus || m.Move == Upgraded }
 
-// settingEdits says how the settings in a launcher must change, or returns "". A configuration file needs no
-// advice, because the run edits it.
-func (s *site) settingEdits() string {
-	if len(s.Settings) == 0 || s.state.Settings().ConfigFile() != "" {
-		return ""
-	}
-	words := lists.Map(s.Settings, func(c setting.Change) string {
-		switch {
-		case c.Unset:
-			return "remove --" + c.Flag
-		case c.Once:
-			return "replace --" + c.Flag + " by " + setting.VariableOf(c.Flag) + "=" + c.Value
-		}
-		return "set --" + c.Flag + "=" + c.Value
-	})
-	return strings.Join(words, ", ") + " (each once: as a flag or as its ETCD_ variable)"
-}
+// returned reports whether the member has the etcd that it had before an upgrade or a migration.
+func (m Member) returned() bool { return !m.moved() && len(m.Route) > 0 }
 
 // etcdChecks returns the checks of a member on etcd whose traps are left to the operator.
 func (s *site) etcdChecks() []check {
 	switch traits := s.traits(); {
-	case s.Move == NotMoved:
+	case len(s.Route) == 0 && s.Move == NotMoved:
 		return nil
 	case traits.InInventory, traits.ByHand:
 		return []check{s.oldStarts}
+	case s.Move == NotMoved:
+		return []check{s.scripts}
 	case s.Move == Upgraded:
 		return []check{s.editedInPlace, s.managedUnit}
 	}

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 
 	"theseus/internal/base/textpatch"
+	"theseus/internal/etcd/setting"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/executor/manual"
 	"theseus/internal/ops/host/launch"
@@ -91,7 +93,7 @@ func (e scriptEdit) changes() bool { return !maps.Equal(e.texts, e.script.Texts)
 // names the site's own program if that is intact.
 func (s *site) following(ctx context.Context, script manual.Script) (scriptEdit, error) {
 	files := []string{script.Program}
-	if s.Move == Returned {
+	if s.returned() {
 		files = []string{s.original(ctx, script).Program, script.Program}
 	}
 	for _, file := range files {
@@ -121,19 +123,50 @@ func (s *site) linker() *executor.Host {
 func (s *site) editTo(ctx context.Context, script manual.Script, place string) (e scriptEdit, err error) {
 	original := s.original(ctx, script)
 	e = scriptEdit{script: script, original: original.Texts, place: place}
-	changes := s.settingsInEffect()
-	if e.texts, err = script.With(place, changes); err != nil {
+	now, err := script.Settings()
+	if err != nil {
 		return e, err
 	}
-	if s.Move == Returned {
-		changes = nil
-	} else if !s.Finish {
-		return e, nil
+	changes := s.fit(now).Changes
+	if s.returned() || s.Finish {
+		if texts, ok := s.fromOriginal(original, place, now.With(changes)); ok {
+			e.texts = texts
+			return e, nil
+		}
 	}
-	if texts, err := original.With(place, changes); err == nil && script.Alike(texts, e.texts) {
-		e.texts = texts
+	e.texts, err = withChanges(script, place, changes)
+	return e, err
+}
+
+// fromOriginal returns the texts with which the original script starts the member from place, if that gives it the
+// wanted settings.
+func (s *site) fromOriginal(original manual.Script, place string, want setting.Member) (executor.Texts, bool) {
+	was, err := original.Settings()
+	if err != nil {
+		return nil, false
 	}
-	return e, nil
+	changes := s.fit(was).Changes
+	if len(was.With(changes).Differences(want)) > 0 {
+		return nil, false
+	}
+	texts, err := withChanges(original, place, changes)
+	return texts, err == nil
+}
+
+var errComputed = errors.New("it computes a setting that must change")
+
+// withChanges is [manual.Script.With]. A value that the script computes can only be renamed where it stands.
+func withChanges(script manual.Script, place string, changes []setting.Change) (executor.Texts, error) {
+	texts, err := script.With(place, changes)
+	if err == nil && hasPlaceholder(texts) {
+		return nil, errComputed
+	}
+	return texts, err
+}
+
+// hasPlaceholder reports whether an edit has written the stand-in for a computed value.
+func hasPlaceholder(texts executor.Texts) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(texts)), func(text string) bool { return strings.Contains(text, launch.Unknown) })
 }
 
 // editable reports whether this tool may write the files of an edit. Other members may share a file that does not name

@@ -24,13 +24,17 @@ type plainMember struct {
 }
 
 var (
-	removeDebug  = []setting.Change{{Flag: "debug", Unset: true}}
-	restoreDebug = []setting.Change{{Flag: "debug", Value: "true", Source: setting.FromFlag}}
+	removeDebug = &setting.Translation{
+		Changes: []setting.Change{{Flag: "debug", Unset: true}},
+		Undo:    []setting.Change{{Flag: "debug", Value: "true", Source: setting.FromFlag}},
+	}
+	restoreDebug = removeDebug.Reverse()
 )
 
-func newPlainMember(t *testing.T) *plainMember {
+func newPlainMember(t *testing.T) *plainMember { return plainMemberOf(t, hosttest.Sleeper(t)) }
+
+func plainMemberOf(t *testing.T, sleeper string) *plainMember {
 	p := &plainMember{t: t, dir: t.TempDir()}
-	sleeper := hosttest.Sleeper(t)
 	for _, name := range []string{"bin/etcd", "programs-c/build-1/etcd", "programs-c/build-2/etcd"} {
 		p.route = append(p.route, executor.Program{Binary: p.dir + "/" + name})
 		hosttest.MustCommand(t, "sh", "-ec", `install -D "$0" "$1"; echo "$1" >>"$1"`, sleeper, p.dir+"/"+name)
@@ -55,7 +59,7 @@ func (p *plainMember) with(do func(executor.Executor) error) {
 	}
 }
 
-func (p *plainMember) member(move Move, changes []setting.Change) Member {
+func (p *plainMember) member(move Move, changes *setting.Translation) Member {
 	return Member{Inventory: p.inv, Name: "a", Move: move, Route: p.route, Settings: changes}
 }
 
@@ -159,7 +163,6 @@ func TestLaunchersOfAPlan(t *testing.T) {
 		"several members": {text: "#!/bin/sh\n./bin/etcd --name b --data-dir /other &\n" + command + " &\n", kind: Launcher, blocks: true,
 			fix: "in line 3 of FILE, replace './bin/etcd' by 'NEW'; in the command in line 3 of FILE, remove '--debug'"},
 		"same minor version": {text: "#!/bin/sh\n# Ansible managed\nexec " + command + "\n", compatible: true, kind: Launcher},
-		"none":               {text: "#!/bin/sh\netcdctl snapshot save backup\n", kind: NoLauncher},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPlainMember(t)

@@ -1,6 +1,7 @@
 package oldinstaller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -186,10 +187,11 @@ func (s *site) kubeadmChange(ctx context.Context, node kubeadm.Node) (*kubeadm.C
 	if err != nil {
 		return nil, err
 	}
+	changes := cmp.Or(s.Settings, &setting.Translation{}).Changes
 	if s.planning() {
-		return config.WithSettings(change, s.Settings)
+		return config.WithSettings(change, changes)
 	}
-	flags := lists.Map(s.Settings, func(c setting.Change) string { return c.Flag })
+	flags := lists.Map(changes, func(c setting.Change) string { return c.Flag })
 	return config.WithSettings(change, executor.ChangesTo(s.state.Settings(), flags)) // it may be on its way
 }
 

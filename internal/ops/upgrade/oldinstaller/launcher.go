@@ -8,8 +8,10 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/base/lists"
 	"theseus/internal/base/textpatch"
 	"theseus/internal/etcd/secret"
+	"theseus/internal/etcd/setting"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/executor/manual"
 	"theseus/internal/ops/host/launch"
@@ -43,21 +45,30 @@ func (s *site) oldStarts(ctx context.Context) (found []Trap, err error) {
 	}
 	judged := executor.Texts{}
 	replaced := s.handedBack(ctx, l)
+	ofLines := func(file string) (traps []Trap) {
+		for _, start := range l.Starts {
+			if start.File == file {
+				start.Other = start.Other && (!start.Exists || start.Path != replaced)
+				traps = append(traps, s.startTraps(start, byHand)...)
+			}
+		}
+		return traps
+	}
 	for _, script := range l.Scripts {
-		if traps, ok := s.scriptTraps(ctx, script, replaced); ok {
-			found = append(found, traps...)
-			maps.Copy(judged, script.Texts)
+		traps, err := s.scriptTraps(ctx, script, replaced, ofLines(script.Path))
+		if err != nil {
+			return found, fmt.Errorf("read %s: %w", script.Path, err)
+		}
+		found = append(found, traps...)
+		maps.Copy(judged, script.Texts)
+	}
+	for _, file := range lists.AppendNew(nil, lists.Map(l.Starts, func(s manual.Start) string { return s.File })...) {
+		if _, ok := judged[file]; !ok {
+			found = append(found, ofLines(file)...)
 		}
 	}
-	for _, start := range l.Starts {
-		if _, ok := judged[start.File]; !ok {
-			start.Other = start.Other && (!start.Exists || start.Path != replaced)
-			found = append(found, s.startTraps(start, byHand)...)
-		}
-	}
-	if len(l.Scripts)+len(l.Starts) == 0 && s.First && !byHand && s.moved() {
-		found = append(found, Trap{Kind: NoLauncher, Why: "nothing was found that starts it after a reboot",
-			Fix: strings.TrimSuffix("if something does, it must run '"+s.command()+"'; "+s.settingEdits(), "; ")})
+	if len(l.Scripts)+len(l.Starts) == 0 && !byHand {
+		return s.withoutLauncher(ctx, s.neighbors(l)), nil
 	}
 	return found, nil
 }
@@ -73,44 +84,82 @@ func (s *site) handedBack(ctx context.Context, l manual.Launchers) string {
 	return file
 }
 
-// scriptTraps judges a start script. It reports false if the script cannot be given the member's program at all.
-// replaced is the result of handedBack.
-func (s *site) scriptTraps(ctx context.Context, script manual.Script, replaced string) ([]Trap, bool) {
+// scriptTraps judges a start script by the program and the settings of its next start. replaced is the result of
+// handedBack. ofLines are the traps of its lines, which count if no edit of it can be worked out.
+func (s *site) scriptTraps(ctx context.Context, script manual.Script, replaced string, ofLines []Trap) ([]Trap, error) {
+	settings, err := script.Settings()
+	if err != nil {
+		return nil, err
+	}
+	found, changes := s.ownSettings(script.Path, script.Texts, settings), s.fit(settings).Changes
 	runsIt := s.hasProgram(ctx, script.Program)
-	texts, err := script.With(script.Program, s.settingsInEffect())
-	hasSettings := err == nil && maps.Equal(texts, script.Texts)
-	if runsIt && hasSettings {
-		return nil, true
+	if runsIt && len(changes) == 0 {
+		return found, nil
 	}
-	e, err := s.following(ctx, script)
-	follows := s.traits().InInventory && s.editable(ctx, e)
-	switch {
-	case err != nil:
-		return nil, false
-	case follows && s.Theseus && !s.planning(): // laggingScripts has that
-		return nil, true
-	case follows && s.planning():
-		return []Trap{{Kind: Follows, Why: script.Path + " starts it", Fix: "change " + script.Path + " together with the member"}}, true
-	case hasSettings && script.Program == replaced:
-		return nil, true
-	}
-	t := Trap{Kind: Launcher, Why: s.runsOther(script.Path), Fatal: true, unseen: true, exact: true,
-		Fix: describeEdits(script.Path, script.Texts, e.texts)}
+	t := Trap{Kind: Launcher, Why: s.runsOther(script.Path), Fatal: true, unseen: true, exact: true}
 	if runsIt {
 		t.Kind, t.Why = Script, otherSettings(script.Path)
 	}
-	return []Trap{t}, true
+	e, unclear := s.following(ctx, script)
+	follows := unclear == nil && s.traits().InInventory && s.editable(ctx, e)
+	switch {
+	case follows && s.planning():
+		t = Trap{Kind: Follows, Why: script.Path + " starts it", Fix: "change " + script.Path + " together with the member"}
+	case follows && s.editsAtOnce(), len(changes) == 0 && script.Program == replaced: // laggingScripts has the first
+		return found, nil
+	case unclear == nil:
+		t.Fix = describeEdits(script.Path, script.Texts, e.texts)
+	case slices.ContainsFunc(ofLines, Blocks):
+		return append(found, ofLines...), nil
+	case runsIt:
+		t.Fix = "in " + script.Path + ", " + describeChanges(changes)
+	default:
+		t.Fix = strings.TrimSuffix("make "+script.Path+" run '"+s.command()+"'; "+describeChanges(changes), "; ")
+	}
+	return append(found, t), nil
+}
+
+// lineEdits says how the flags on a line must change. One that it lacks may be in a variable that it uses.
+func (s *site) lineEdits(start manual.Start) (fixes []string) {
+	words, complete := start.Words()
+	line := setting.Read(words, nil)
+	fit := s.fit(line)
+	fix := func(verb, word string) {
+		fixes = append(fixes, fmt.Sprintf("in the command in line %d of %s, %s '%s'", start.Line, start.File, verb, shown(word)))
+	}
+	for _, flag := range fit.Refused {
+		fit.Changes = append(fit.Changes, setting.Change{Flag: flag, Unset: true})
+	}
+	for _, c := range s.Settings.Made(s.settings()).Changes { // the line does not show its variables
+		if c.Once {
+			fit.Changes = append(fit.Changes, setting.Change{Flag: c.Flag, Unset: true})
+		}
+	}
+	for _, c := range fit.Changes {
+		old, written := lists.Find(setting.Split(words), func(a setting.Arg) bool { return a.Name == c.Flag })
+		if written {
+			fix("remove", strings.Join(words[old.Start:old.End], " "))
+		}
+		if !c.Unset && !c.Once && c.Source != setting.FromVariable && (written || complete) {
+			fix("add", "--"+c.Flag+"="+c.Value)
+		}
+	}
+	return lists.AppendNew(nil, fixes...)
+}
+
+// hidesChanges reports whether a line may take a setting that the run has changed from somewhere else.
+func (s *site) hidesChanges(start manual.Start) bool {
+	_, complete := start.Words()
+	made := s.Settings.Made(s.settings())
+	isVariable := func(c setting.Change) bool { return c.Source == setting.FromVariable }
+	over := s.moved() || s.Finish
+	return over && s.settingEdits() != "" && (!complete || slices.ContainsFunc(slices.Concat(made.Changes, made.Undo), isVariable))
 }
 
 // startTraps judges a line that this tool does not edit. That takes a program which it has seen, or else the line may
 // be out of use, or compute the right one.
 func (s *site) startTraps(start manual.Start, byHand bool) []Trap {
-	var fixes []string
-	for _, c := range s.settingsInEffect() {
-		if word := start.Flag(c.Flag); word != "" && (c.Unset || c.Once) {
-			fixes = append(fixes, fmt.Sprintf("in the command in line %d of %s, remove '%s'", start.Line, start.File, shown(word)))
-		}
-	}
+	fixes := s.lineEdits(start)
 	t := Trap{Kind: Script, Why: otherSettings(start.File), Fatal: start.Exists, unseen: true}
 	edit := start.Edit(s.binary(), s.command() != s.binary())
 	switch {
@@ -122,6 +171,9 @@ func (s *site) startTraps(start manual.Start, byHand bool) []Trap {
 	case !start.Exists && !byHand && !s.planning() && s.moved() && s.state.Program != s.ownProgram():
 		t.Why = start.File + " may still start " + s.replaced()
 		fixes = slices.Insert(fixes, 0, edit)
+	case len(fixes) == 0 && s.hidesChanges(start):
+		return []Trap{{Kind: Script, unseen: true, exact: true, Fix: "wherever they are written, " + s.settingEdits(),
+			Why: start.File + " does not show all settings of the member, which may be those of another version"}}
 	case len(fixes) == 0:
 		return nil
 	}
@@ -129,10 +181,12 @@ func (s *site) startTraps(start manual.Start, byHand bool) []Trap {
 	return []Trap{t}
 }
 
-// ownProgram returns the program with which the site has started a plain process.
+// ownWord returns the program with which the site has started a plain process, as it is written.
+func (s *site) ownWord() string { return s.host.Spec.Command[launch.ProgramAt(s.host.Spec.Command)] }
+
+// ownProgram returns the path of that program.
 func (s *site) ownProgram() executor.Program {
-	command := s.host.Spec.Command
-	return executor.Program{Binary: launch.From(s.host.Spec.Dir)(command[launch.ProgramAt(command)])}
+	return executor.Program{Binary: launch.From(s.host.Spec.Dir)(s.ownWord())}
 }
 
 func (s *site) runsOther(file string) string {

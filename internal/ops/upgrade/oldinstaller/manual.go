@@ -48,8 +48,8 @@ func (s *site) scripts(ctx context.Context) ([]Trap, error) {
 	}
 	image := s.state.Program.Image
 	files, edits := s.scriptEdits(ctx, files)
-	found, known := staleScripts(files, name, image)
-	found = append(found, edits...)
+	found, known := staleScripts(files, name, image, s.moved())
+	found = slices.Concat(found, edits, s.staleSettings(ctx, files))
 	known = known || len(edits) > 0
 	if !known && s.origin.Remade && s.moved() {
 		found = []Trap{{Kind: Script, unseen: true,
@@ -63,8 +63,8 @@ func (s *site) scripts(ctx context.Context) ([]Trap, error) {
 var imageName = lazy.Regexp(`(?:^|[\s"'=])((?:[\w$][\w.:${}-]*/)*(?:etcd|theseus)[\w-]*[:@][\w$][\w.:${}-]*)`)
 
 // staleScripts returns a trap for each script that makes a container from another image than the given one, and
-// whether any script makes that container.
-func staleScripts(files []file, name, image string) (found []Trap, known bool) {
+// whether any script makes that container. Unless the member was moved, an image that a script does not show may be its own.
+func staleScripts(files []file, name, image string, moved bool) (found []Trap, known bool) {
 	named := nameFlag(name)
 	for _, f := range files {
 		lines := codeLines(f.text)
@@ -76,11 +76,13 @@ func staleScripts(files []file, name, image string) (found []Trap, known bool) {
 			continue
 		}
 		fix := fmt.Sprintf("in %s, replace the image by %s", f.name, image)
+		shows := runs != "" && !launch.Computed(runs)
 		if i := slices.IndexFunc(lines, imageName().MatchString); i >= 0 {
 			old := imageName().FindStringSubmatch(lines[i])[1]
+			shows = !strings.Contains(old, "$") || (shows && !strings.HasSuffix(runs, ":"))
 			fix = fmt.Sprintf("in line %d of %s, replace %s by %s", i+1, f.name, old, image)
 		}
-		found = append(found, Trap{Kind: Script, Fatal: named.MatchString(code), unseen: true,
+		found = append(found, Trap{Kind: Script, Fatal: named.MatchString(code) && (moved || shows), unseen: true,
 			Why: f.name + " would re-create its container from another image", Fix: fix})
 	}
 	return found, known

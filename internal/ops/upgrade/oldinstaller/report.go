@@ -2,7 +2,6 @@ package oldinstaller
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"unicode"
 
@@ -25,11 +24,20 @@ func Text(all []Trap) (text string) {
 	if lines := Lines(lists.Filter(all, follows), func(t Trap) string { return t.Fix }); lines != nil {
 		text = fmt.Sprintf("\n  %s\n", strings.Join(lines, "\n  "))
 	}
-	left := slices.DeleteFunc(slices.Clone(all), follows)
-	if lines := Lines(left, func(t Trap) string { return t.Why + "\n    fix: " + t.Fix }); lines != nil {
+	if lines := LeftToDo(all); lines != nil {
 		text += fmt.Sprintf("\nleft to do on the hosts:\n  %s\n", strings.Join(lines, "\n  "))
 	}
 	return text
+}
+
+// LeftToDo returns the lines that describe the traps which the run does not remove, each with its fix.
+func LeftToDo(all []Trap) (lines []string) {
+	left := lists.Filter(all, func(t Trap) bool { return t.Kind != Follows })
+	describe := func(t Trap) string { return strings.TrimSuffix(t.Why+"\n  fix: "+t.Fix+"\n    "+t.Command, "\n    ") }
+	for _, text := range Lines(left, describe) {
+		lines = append(lines, strings.Split(text, "\n")...)
+	}
+	return lines
 }
 
 // printable keeps the names and contents of a host's files from acting on a terminal.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"theseus/internal/base/lazy"
+	"theseus/internal/etcd/setting"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/executor/container"
 )
@@ -57,26 +58,67 @@ func (s *site) relativeData(ctx context.Context, f file) string {
 // editedScript returns the present texts of a script and its files, and those with which it makes the member's container.
 func (s *site) editedScript(ctx context.Context, f file) (old, edited executor.Texts, ok bool) {
 	text, ok := withImage(f.text, s.host.Spec.Container, s.Route, s.state.Program.Image)
-	if !ok || s.Theseus || s.traits().ByHand {
+	if !ok || s.Theseus || s.Move == NotMoved || s.traits().ByHand {
 		return nil, nil, false
 	}
 	script := container.RunScript{Path: f.name, Text: text}
 	envFiles, _ := s.host.ReadFiles(ctx, script.EnvFiles()...) // WithSettings fails if it needs them
 	old = executor.Texts{f.name: f.text}
 	maps.Copy(old, envFiles)
-	edited, err := script.WithSettings(envFiles, s.origin.Changes())
+	edited, err := s.withSettings(script, envFiles)
 	if err != nil {
 		return nil, nil, false
 	}
 	earlier := s.unedited(ctx, f.name, old)
 	script.Text = earlier[f.name]
 	if _, image := script.Runs(); image == s.state.Program.Image {
-		if texts, err := script.WithSettings(earlier, s.origin.Changes()); err == nil {
+		if texts, err := s.withSettings(script, earlier); err == nil {
 			edited = texts
 		}
 	}
 	closed := func(name string) bool { return s.host.Writable(ctx, name, path.Dir(name)) != nil }
 	return old, edited, !slices.ContainsFunc(changedFiles(f.name, old, edited), closed)
+}
+
+// withSettings returns the texts with which a script gives the container the settings that this tool has given it.
+func (s *site) withSettings(script container.RunScript, envFiles executor.Texts) (executor.Texts, error) {
+	changes := s.origin.Changes()
+	if now, _, err := script.Settings(envFiles); err == nil && !s.planning() {
+		rest := s.fit(now.With(changes)).Changes
+		again := func(c setting.Change) bool {
+			return slices.ContainsFunc(rest, func(later setting.Change) bool { return later.Flag == c.Flag })
+		}
+		changes = append(slices.DeleteFunc(changes, again), rest...)
+	}
+	texts, err := script.WithSettings(envFiles, changes)
+	if err == nil && hasPlaceholder(texts) {
+		return nil, errComputed
+	}
+	return texts, err
+}
+
+// staleSettings returns the traps of the scripts that name the member's image, but do not have its settings.
+func (s *site) staleSettings(ctx context.Context, files []file) (found []Trap) {
+	for _, f := range files {
+		script := container.RunScript{Path: f.name, Text: f.text}
+		if name, image := script.Runs(); name != s.host.Spec.Container || image != s.state.Program.Image {
+			continue
+		}
+		envFiles, _ := s.host.ReadFiles(ctx, script.EnvFiles()...) // Settings fails if it needs them
+		now, texts, err := script.Settings(envFiles)
+		if edits := s.settingEdits(); err != nil && edits != "" {
+			found = append(found, Trap{Kind: Unknown, Why: fmt.Sprintf("the settings in %s could not be read: %v", f.name, err), Fix: edits})
+		}
+		if err != nil {
+			continue
+		}
+		if changes := s.fit(now).Changes; len(changes) > 0 {
+			found = append(found, Trap{Kind: Script, Fatal: true, exact: true, Why: otherSettings(f.name),
+				Fix: "in " + f.name + ", " + describeChanges(changes)})
+		}
+		found = append(found, s.ownSettings(f.name, texts, now)...)
+	}
+	return found
 }
 
 // withImage returns a script with another image. That takes a script which creates only this container, from an

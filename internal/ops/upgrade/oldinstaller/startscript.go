@@ -5,7 +5,6 @@ import (
 
 	"theseus/internal/base/filename"
 	"theseus/internal/base/lists"
-	"theseus/internal/etcd/setting"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/executor/manual"
 )
@@ -81,13 +80,4 @@ func (s *site) settledScript(ctx context.Context, script manual.Script, place st
 	}
 	return Trap{Kind: Leftover, Why: script.Path + " would not start the member as an ordinary etcd of its version",
 		Fix: words, remove: fix}, edited || !s.hasProgram(ctx, place)
-}
-
-// settingsInEffect returns those changes of flags and variables that the member has, or is about to get. The
-// operator may have made others since. A configuration file needs none, because the run edits it.
-func (s *site) settingsInEffect() []setting.Change {
-	now := s.state.Settings()
-	return lists.Filter(s.Settings, func(c setting.Change) bool {
-		return now.ConfigFile() == "" && (s.planning() || len(now.Edits([]setting.Change{c})) == 0)
-	})
 }

@@ -53,7 +53,7 @@ func TestProcessIsHandedBackToItsScript(t *testing.T) {
 			}
 			inv := &inventory.Inventory{Cluster: "c", State: dir, Members: []inventory.Member{{Name: "a", Host: spec}}}
 			m := Member{Inventory: inv, Name: "a", Move: Upgraded, Finish: true, Route: []executor.Program{old, next},
-				Settings: []setting.Change{{Flag: "debug", Unset: true}}}
+				Settings: removeDebug}
 			must(m.Protect(t.Context()))
 
 			if left := m.Find(t.Context()); len(left) > 0 {
@@ -88,7 +88,7 @@ func TestScriptAndTheFileThatItSources(t *testing.T) {
 			write(t, dir+"/vars", variables)
 			spec := host.Spec{Kind: "process", Dir: dir, PIDFile: dir + "/pid", Env: []string{"ETCD_NAME=a", "ETCD_CORS=x,y"}}
 			inv := &inventory.Inventory{Cluster: "c", State: dir, Members: []inventory.Member{{Name: "a"}}}
-			move := func(move Move, changes []setting.Change, flags ...string) []Trap {
+			move := func(move Move, changes *setting.Translation, flags ...string) []Trap {
 				spec.Command = append([]string{program.Binary, "--data-dir", "kv"}, flags...)
 				inv.Members[0].Host = spec
 				x := must(host.New(spec))
@@ -106,7 +106,11 @@ func TestScriptAndTheFileThatItSources(t *testing.T) {
 				return string(must(os.ReadFile(dir+"/vars"))) + string(must(os.ReadFile(dir+"/start.sh")))
 			}
 
-			left := move(Upgraded, []setting.Change{{Flag: "debug", Unset: true}, {Flag: "cors", Value: "x,y", Once: true}})
+			there := setting.Join(removeDebug, &setting.Translation{
+				Changes: []setting.Change{{Flag: "cors", Value: "x,y", Once: true}},
+				Undo:    []setting.Change{{Flag: "cors", Value: "x,y", Source: setting.FromFlag}},
+			})
+			left := move(Upgraded, there)
 			if name == "shared" {
 				fix := "in line 2 of " + dir + "/vars, replace 'ETCD_CORS=x' by 'ETCD_CORS=x,y'; in line 4 of " + dir +
 					"/start.sh, remove '--debug --cors=$ETCD_CORS,y'"
@@ -118,7 +122,7 @@ func TestScriptAndTheFileThatItSources(t *testing.T) {
 			if want := "ETCD_NAME=a\nETCD_CORS=x,y\n#!/bin/sh\nset -a\n. ./vars\n./etcd --data-dir kv\n"; len(left) > 0 || texts() != want {
 				t.Fatalf("left to do: %+v, with\n%s", left, texts())
 			}
-			left = move(Returned, []setting.Change{{Flag: "debug", Value: "true", Source: setting.FromFlag}}, "--debug")
+			left = move(Returned, there.Reverse(), "--debug")
 			if len(left) > 0 || texts() != variables+script {
 				t.Errorf("left to do after the rollback: %+v, with\n%s", left, texts())
 			}

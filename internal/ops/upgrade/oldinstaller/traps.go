@@ -19,6 +19,7 @@ import (
 	"theseus/internal/base/shellquote"
 	"theseus/internal/base/wait"
 	"theseus/internal/etcd/setting"
+	"theseus/internal/etcd/version"
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/host/executor"
@@ -42,6 +43,9 @@ const (
 	Leftover    Kind = "leftover" // of this tool, after an upgrade to etcd; the hand-back removes it
 	Unknown     Kind = "unknown"  // the host could not be examined
 
+	CommandLine Kind = "command-line" // nothing was found that starts a plain process, and it needs another command line
+	OwnSettings Kind = "own-settings" // a start script differs from its member in settings that the run has not changed
+
 	// These two are no dangers.
 	Follows    Kind = "follows"     // in a plan: a start script that is changed together with its member
 	NoLauncher Kind = "no-launcher" // nothing was found that starts a plain process
@@ -53,6 +57,8 @@ type Trap struct {
 	Kind   Kind   `json:"kind"`
 	Why    string `json:"why"`
 	Fix    string `json:"fix"`
+	// Command is the member's command line, without its secrets. Only the kind [CommandLine] has one.
+	Command string `json:"command,omitempty"`
 	// Automatic means that [Member.Protect] makes the fix.
 	Automatic bool `json:"automatic,omitempty"`
 	// Fatal means that the member would not come back from its launcher once the cluster version has changed.
@@ -71,10 +77,12 @@ type Member struct {
 	// left of its protection.
 	Theseus bool
 	Move    Move
-	// Route is the program that the member had before an upgrade to etcd, followed by those of each hop.
+	// Route is the program that the member had before the upgrade, followed by those of each hop.
 	Route []executor.Program
 	// Settings are the changes of its settings that go with Move.
-	Settings []setting.Change
+	Settings *setting.Translation
+	// Release is the etcd that it runs, or is about to get. It is zero for Theseus, and if it is not known.
+	Release version.Version
 	// Compatible says that the program and the settings that the member had before still work on its data.
 	Compatible bool
 	// Finish says that the upgrade or the rollback is over. Only then are there traps of the kind [Leftover].
@@ -210,9 +218,12 @@ func (s *site) traits() host.Traits { return host.TraitsOf(executor.Kind(s.host.
 
 func (s *site) isPod() bool { return executor.Kind(s.host.Spec.Kind) == executor.KindStaticPod }
 
+// editsAtOnce reports whether the member's start scripts get no hand-back, as in a migration and its rollback.
+func (s *site) editsAtOnce() bool { return s.Theseus || (s.returned() && s.Move == NotMoved) }
+
 // fixable returns the checks whose traps may have an automatic fix.
 func (s *site) fixable() []check {
-	if s.traits().InInventory && s.Theseus && !s.planning() {
+	if s.traits().InInventory && s.editsAtOnce() && !s.planning() {
 		return []check{s.laggingScripts}
 	}
 	if s.traits().InInventory {
@@ -246,8 +257,9 @@ func (s *site) find(ctx context.Context, checks ...check) (all []Trap, err error
 			}
 			t.Why = printable(t.Why)
 			t.Fix = printable(t.Fix)
+			t.Command = printable(t.Command)
 			t.Automatic = t.remove != nil
-			t.Fatal = t.Fatal && s.moved() && !s.Compatible
+			t.Fatal = t.Fatal && (s.moved() || s.returned()) && !s.Compatible
 			if t.unseen && !t.Fatal { // a fatal one was seen in a file, and so will its fix be
 				marker := s.marker(t.Kind)
 				if _, missing := s.Inventory.FS().Stat(marker); missing == nil {

@@ -147,7 +147,7 @@ func TestStaleScripts(t *testing.T) {
 		"docker run --name etcd new:1":                                              "",
 		"docker run --name etcd-backup etcd:v3 etcdctl":                             "",
 	} {
-		found, _ := staleScripts([]file{{"f", text}}, "etcd", "new:1")
+		found, _ := staleScripts([]file{{"f", text}}, "etcd", "new:1", true)
 		if got := Text(found); !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("%s\ngot %s, want %q", text, got, want)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"theseus/internal/base/lists"
 	"theseus/internal/ops/output/human"
+	"theseus/internal/ops/upgrade/oldinstaller"
 	"theseus/internal/ops/upgrade/rollout"
 )
 
@@ -31,6 +32,7 @@ func (r Report) Markdown() string {
 		fmt.Fprintf(&b, "| %s | %s | %s | %d | %s |\n", inline(m.Name), inline(m.Before), inline(m.Version), m.Moves, down)
 	}
 	section(&b, "Left open", strings.Split(strings.TrimSpace(r.Text()), "\n")...)
+	section(&b, "Left to do on the hosts", oldinstaller.LeftToDo(r.Traps)...)
 	section(&b, "What clients saw", r.clientLines()...)
 	section(&b, "SHA-256 of the copied programs", lists.Map(r.Programs, func(p Program) string { return p.SHA256 + "  " + p.Name })...)
 	if r.Operation == Rollback {

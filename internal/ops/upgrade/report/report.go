@@ -10,6 +10,7 @@ import (
 	"theseus/internal/base/lists"
 	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/run/journal"
+	"theseus/internal/ops/upgrade/oldinstaller"
 	"theseus/internal/ops/upgrade/plan"
 	"theseus/internal/ops/upgrade/rollout"
 	"theseus/internal/storage/vfs"
@@ -36,13 +37,14 @@ type Report struct {
 	Ended     time.Time `json:"ended"`
 	Operators []string  `json:"operators"` // USER@MACHINE
 
-	Members  []Member           `json:"members"`
-	Programs []Program          `json:"programs,omitempty"` // that were copied to the hosts
-	Settings []string           `json:"settings,omitempty"` // lines
-	Backup   string             `json:"backup,omitempty"`
-	Copies   []rollout.DataCopy `json:"copies,omitempty"`
-	Clients  rollout.Felt       `json:"clients"`
-	WayBack  string             `json:"wayBack,omitempty"`
+	Members  []Member            `json:"members"`
+	Programs []Program           `json:"programs,omitempty"` // that were copied to the hosts
+	Settings []string            `json:"settings,omitempty"` // lines
+	Backup   string              `json:"backup,omitempty"`
+	Copies   []rollout.DataCopy  `json:"copies,omitempty"`
+	Clients  rollout.Felt        `json:"clients"`
+	Traps    []oldinstaller.Trap `json:"traps,omitempty"` // what is left to do on the hosts
+	WayBack  string              `json:"wayBack,omitempty"`
 }
 
 // Member is one member's part.
@@ -75,6 +77,7 @@ func New(run Run) Report {
 	r := Report{
 		Report: run.Outcome, Format: 1, Operation: run.Operation, Cluster: s.Cluster, Result: s.Result, Began: s.Began, Ended: s.Ended,
 		Operators: []string{run.Operator}, Programs: run.Programs, Backup: s.Backup, Copies: s.Copies, Clients: s.Clients,
+		Traps: s.Traps,
 	}
 	swapped := swapsDone(run.Plan, run.Records)
 	for _, m := range s.Members {

@@ -71,12 +71,10 @@ func (l *launchers) keepInStep(ctx context.Context, s plan.Step) error {
 // swapped describes a member that has just been given the program of a step.
 func (l *launchers) swapped(s plan.Step) oldinstaller.Member {
 	m := oldinstaller.Member{Inventory: l.fleet.inv, Name: s.Member, Theseus: releaseOf(s.Target).Theseus,
-		Move: oldinstaller.Upgraded, Route: programsOf(swapsOf(l.ledger.steps, s.Member))}
+		Move: oldinstaller.Upgraded, Route: programsOf(swapsOf(l.ledger.steps, s.Member)),
+		Settings: s.Settings, Release: etcdOf(s.Target)}
 	if isFirst(l.ledger.steps, s.Member, s.Target) {
 		m.Move = oldinstaller.Returned
-	}
-	if s.Settings != nil {
-		m.Settings = s.Settings.Changes
 	}
 	return m
 }
@@ -120,15 +118,15 @@ func staleLaunchers(traps []oldinstaller.Trap) (consent.Loss, bool) {
 }
 
 // reportLaunchers says which members have no known launcher, and returns the other traps. Those that make the result
-// of a complete upgrade less than complete become gaps.
+// of a complete upgrade, or of a rollback, less than complete become gaps.
 func (l *launchers) reportLaunchers(traps []oldinstaller.Trap) []oldinstaller.Trap {
 	missing := func(t oldinstaller.Trap) bool { return t.Kind == oldinstaller.NoLauncher }
 	for _, line := range oldinstaller.Lines(lists.Filter(traps, missing), func(t oldinstaller.Trap) string { return t.Why + "; " + t.Fix }) {
 		l.show.Note("%s", line)
 	}
 	traps = slices.DeleteFunc(traps, missing)
-	if l.complete() {
-		l.promise.ending.Add(gapsOf(traps, l.req.finish || toEtcd(l.ledger.steps), l.req.file)...)
+	if l.complete() || l.req.rollingBack {
+		l.promise.ending.Add(gapsOf(traps, l.req.tidies() || toEtcd(l.ledger.steps), l.req)...)
 	}
 	return traps
 }
@@ -136,11 +134,19 @@ func (l *launchers) reportLaunchers(traps []oldinstaller.Trap) []oldinstaller.Tr
 // gapsOf returns a gap for each member that may not come back from its launcher, or that was not handed back,
 // and one for all that would harm kubeadm.
 // handsBack says that the command owes a check of every host.
-func gapsOf(traps []oldinstaller.Trap, handsBack bool, file string) (gaps []outcome.Gap) {
-	again := advice.Stepsf("%s tries again", Command(file, "finish"))
+func gapsOf(traps []oldinstaller.Trap, handsBack bool, req *request) (gaps []outcome.Gap) {
+	again := advice.Stepsf("%s tries again", req.command("finish"))
+	if req.rollingBack {
+		again = req.retries()
+	}
+	if req.rollingBack && req.member != "" { // the rest is owed only when all members are back
+		traps = lists.Filter(traps, func(t oldinstaller.Trap) bool {
+			return t.Member == req.member && (t.Fatal || t.Kind == oldinstaller.Unknown)
+		})
+	}
 	if slices.ContainsFunc(traps, func(t oldinstaller.Trap) bool { return t.Kind == oldinstaller.Kubeadm }) {
 		gaps = append(gaps, outcome.Missing("the next kubeadm join or kubeadm upgrade may fail, or change etcd",
-			advice.Stepsf("do what is left to do on the hosts; %s lists it again", Command(file, "status"))))
+			advice.Stepsf("do what is left to do on the hosts; %s lists it again", req.command("status"))))
 	}
 	for _, t := range traps {
 		switch why := t.Member + ": " + t.Why; {

@@ -41,7 +41,7 @@ func TestOutcomeOfTraps(t *testing.T) {
 		{oldinstaller.Trap{Kind: oldinstaller.Managed}, outcome.Complete},
 		{oldinstaller.Trap{Kind: oldinstaller.Kubeadm}, outcome.Incomplete},
 	} {
-		if got := outcome.Of(gapsOf([]oldinstaller.Trap{c.trap}, true, "")...).Outcome; got != c.want {
+		if got := outcome.Of(gapsOf([]oldinstaller.Trap{c.trap}, true, &request{})...).Outcome; got != c.want {
 			t.Errorf("%+v: got %s, want %s", c.trap, got, c.want)
 		}
 	}

@@ -126,6 +126,9 @@ func Inspect(inv *inventory.Inventory, file string) (Report, error) {
 	if s.State == Ended && slices.ContainsFunc(s.Traps, oldinstaller.IsAutomatic) {
 		s.set(Ended, advice.Stepsf("%s makes those of the fixes below that it can", Command(file, "finish")))
 	}
+	if s.State == rolledBack && slices.ContainsFunc(s.Traps, oldinstaller.IsAutomatic) {
+		s.set(rolledBack, advice.Stepsf("%s makes those of the fixes below that it can", Command(file, "rollback")))
+	}
 	return Report{s, run.Plan, views, moved}, nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"theseus/internal/base/lists"
 	"theseus/internal/etcd/facts"
 	"theseus/internal/etcd/setting"
+	"theseus/internal/etcd/version"
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/run/display"
@@ -53,7 +54,7 @@ func protectSteps(ctx context.Context, inv *inventory.Inventory, planned, steps 
 		if swap := lastOf(steps, name, isSwap); swap >= 0 {
 			to := steps[swap].Target
 			m := trapsOf(inv, planned, name, to.Theseus, isFirst(planned, name, to))
-			m.Planned = program(to)
+			m.Planned, m.Release = program(to), etcdOf(to)
 			m.Turn = swap
 			members = append(members, m)
 		}
@@ -85,20 +86,28 @@ func trapsOf(inv *inventory.Inventory, steps []plan.Step, name string, theseus, 
 	m := oldinstaller.Member{Inventory: inv, Name: name, Theseus: theseus}
 	swaps := swapsOf(steps, name)
 	m.Compatible = compatible(swaps)
-	if theseus || len(swaps) == 0 || (first && !toEtcd(swaps)) {
+	if theseus || len(swaps) == 0 {
+		return m
+	}
+	m.Route = programsOf(swaps)
+	if first && !toEtcd(swaps) {
 		return m
 	}
 	m.Move = oldinstaller.Upgraded
-	changed := setting.Join(lists.Map(swaps, func(s plan.Step) *setting.Translation { return s.Settings })...)
+	m.Settings = setting.Join(lists.Map(swaps, func(s plan.Step) *setting.Translation { return s.Settings })...)
 	if first {
 		m.Move = oldinstaller.Returned
-		changed = changed.Reverse()
+		m.Settings = m.Settings.Reverse()
 	}
-	if changed != nil {
-		m.Settings = changed.Changes
-	}
-	m.Route = programsOf(swaps)
 	return m
+}
+
+// etcdOf returns the version of a program, unless that is Theseus.
+func etcdOf(t *plan.Target) version.Version {
+	if t == nil || t.Theseus {
+		return version.Version{}
+	}
+	return t.Version
 }
 
 func swapsOf(steps []plan.Step, name string) []plan.Step {
@@ -204,6 +213,9 @@ func exposure(inv *inventory.Inventory, v view, steps []plan.Step, p *progress) 
 	}
 	m := trapsOf(inv, steps, v.Name, theseus, first)
 	m.Finish = p.Ended != ""
+	if m.Release = etcdOf(has); v.ShowsProgram() {
+		m.Release = etcdOf(&plan.Target{Version: facts.ReleaseOf(v).Version, Theseus: theseus})
+	}
 	if v.Err != "" {
 		m.Turn = -1 // its host may be down too
 	}

@@ -89,30 +89,36 @@ func cutTag(image string) (repository, tag string) {
 	return repository, strings.TrimPrefix(tag, "v")
 }
 
-// WithSettings returns the texts of the script and of its [RunScript.EnvFiles], with changes in the container's flags
-// and variables.
-func (s RunScript) WithSettings(envFiles executor.Texts, changes []setting.Change) (executor.Texts, error) {
-	old := executor.Texts{s.Path: s.Text}
-	if len(changes) == 0 {
-		return old, nil
-	}
+// Settings returns the container's flags and variables, and the texts of the script and of its [RunScript.EnvFiles].
+func (s RunScript) Settings(envFiles executor.Texts) (setting.Member, executor.Texts, error) {
+	texts := executor.Texts{s.Path: s.Text}
 	for _, name := range s.EnvFiles() {
 		text, found := envFiles[name]
 		if !found {
-			return nil, errors.New("its --env-file " + name + " was not found")
+			return setting.Member{}, nil, errors.New("its --env-file " + name + " was not found")
 		}
-		old[name] = text
+		texts[name] = text
 	}
-	form := executor.TextForm(func(texts executor.Texts) (setting.Member, error) {
-		l, _, err := RunScript{s.Path, texts[s.Path]}.read()
-		if err != nil {
-			return setting.Member{}, err
-		}
-		return runSettings(l, texts)
-	})
-	now, err := form.Read(old)
+	now, err := s.settingsIn(texts)
+	return now, texts, err
+}
+
+func (s RunScript) settingsIn(texts executor.Texts) (setting.Member, error) {
+	l, _, err := RunScript{s.Path, texts[s.Path]}.read()
+	if err != nil {
+		return setting.Member{}, err
+	}
+	return runSettings(l, texts)
+}
+
+// WithSettings returns those texts with changes in the container's flags and variables.
+func (s RunScript) WithSettings(envFiles executor.Texts, changes []setting.Change) (executor.Texts, error) {
+	if len(changes) == 0 {
+		return executor.Texts{s.Path: s.Text}, nil
+	}
+	now, old, err := s.Settings(envFiles)
 	if err != nil {
 		return nil, err
 	}
-	return form.Rewrite(&executor.Edit{Edits: now.Edits(changes)}, s.Path, old)
+	return executor.TextForm(s.settingsIn).Rewrite(&executor.Edit{Edits: now.Edits(changes)}, s.Path, old)
 }

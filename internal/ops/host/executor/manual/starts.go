@@ -51,12 +51,11 @@ func (s Start) Edit(binary string, serve bool) string {
 	return fmt.Sprintf("in line %d of %s, replace '%s' by '%s'%s", s.Line, s.File, from, to, more)
 }
 
-// Flag returns the word with which the command gives a flag, or "".
-func (s Start) Flag(name string) string {
-	return lists.First(strings.Fields(s.command), func(word string) bool {
-		flag, _, _ := strings.Cut(strings.Trim(word, `"'`), "=")
-		return flag == "--"+name || flag == "-"+name
-	})
+// Words returns those after the program, without their quotes. complete says that no variable can add to them.
+func (s Start) Words() (words []string, complete bool) {
+	_, rest, _ := strings.Cut(s.command, s.Program)
+	words = lists.Map(strings.Fields(rest), strings.NewReplacer(`"`, "", "'", "", `\`, "", ";", "", "&", "").Replace)
+	return lists.Filter(words, func(w string) bool { return w != "" }), s.called && !strings.ContainsAny(rest, "$`%")
 }
 
 var (
