@@ -40,7 +40,7 @@ func TestLargeEtcdIsReadOnce(t *testing.T) {
 			t.Errorf("%s has read %d snapshots, want %d", args[0], sent-before, want)
 		}
 	}
-	expectSnapshots(3, "restart", "--yes")       // each member, after the first restart
+	expectSnapshots(6, "restart", "--yes")       // each member, after the first restart and after the last
 	expectSnapshots(4, "replace", "m3", "--yes") // the other two, and then the learner with one of them
 	load.Verify()
 
