@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/base/lists"
 	"theseus/internal/base/yamledit"
 )
 
@@ -23,9 +24,11 @@ func (m Member) keyFor(flag string) string {
 
 // File returns the text of a configuration file after the edits. All else in it stays as it is.
 func (edits Edits) File(text []byte) (_ []byte, err error) {
-	for _, e := range edits.From(FromFile) {
+	sets := lists.Filter(edits.From(FromFile), func(e Edit) bool { return !e.Unset })
+	removals := lists.Filter(edits.From(FromFile), func(e Edit) bool { return e.Unset })
+	for _, e := range append(sets, removals...) { // the file must not become empty meanwhile
 		if path := strings.Split(e.Key, "."); e.Unset {
-			text, err = yamledit.Delete(text, path)
+			text, err = withoutKey(text, path)
 		} else {
 			text, err = yamledit.Set(text, path, e.fileValue())
 		}
@@ -39,7 +42,20 @@ func (edits Edits) File(text []byte) (_ []byte, err error) {
 	return text, nil
 }
 
-// verify catches a key that is also written a second time, or merged from another mapping.
+// withoutKey removes a key as often as it is written, in any case.
+func withoutKey(text []byte, path yamledit.Path) ([]byte, error) {
+	const mostRepeats = 10
+	for range mostRepeats {
+		shorter, err := yamledit.Delete(text, path)
+		if err != nil || len(shorter) == len(text) {
+			return shorter, err
+		}
+		text = shorter
+	}
+	return text, nil
+}
+
+// verify catches a key that is still there, as when it is merged from another mapping.
 func (e Edit) verify(text []byte) error {
 	m, err := Member{}.WithFile(text)
 	if err != nil {

@@ -12,7 +12,8 @@ import (
 // Fit is how the next start from a launcher compares with the member, after an upgrade or a rollback.
 type Fit struct {
 	// Changes give the launcher what the move has given the member. A value of the launcher's own stays, under the
-	// name that the member's release knows.
+	// name that the member's release knows. There are none if all are in effect. They must be made together,
+	// because a change by itself also removes its flag's older name.
 	Changes []Change
 	// Refused are the flags on which that release would exit even then. Nothing can take their place.
 	Refused []string
@@ -24,7 +25,9 @@ type Fit struct {
 // is zero. It goes by what the member has, so the direction and the number of hops do not matter.
 func (t *Translation) Fit(launcher, member Member, to version.Version) Fit {
 	changes := t.Made(member).following(launcher, member, to)
-	changes = lists.Filter(changes, func(c Change) bool { return !launcher.has(c) })
+	if len(launcher.Edits(changes)) == 0 {
+		changes = nil
+	}
 	after := launcher.With(changes)
 	fit := Fit{Changes: changes, Refused: after.refused(member, to)}
 	fit.Differs = lists.Filter(after.Differences(member), func(flag string) bool {
