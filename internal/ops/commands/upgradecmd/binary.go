@@ -39,6 +39,7 @@ type chosenTarget struct {
 	foundTarget  string      // the version of etcd to which the run that status has found leads
 
 	delivered []report.Program // those that this command has copied to the hosts
+	warnings  []string         // about the target, as far as they were printed
 
 	// untried has what each program prints as its version, if a dry run has not copied it to the hosts.
 	untried map[inventory.Program]string

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -94,11 +95,34 @@ func (v *verb) officialImage(
 			return ""
 		}
 	}
-	if pod, ok := executors[inv.Members[0].Name].(executor.ShellLoser); ok && !v.dryRun && pod.LosesShell(ctx, names[0]) {
-		fmt.Fprintf(v.Stderr, "warning: %s has no /bin/sh, unlike the members' image: "+
-			"jobs that run etcdctl through sh -c in the pod must call it directly\n", names[0])
+	if pod, ok := executors[inv.Members[0].Name].(executor.ShellLoser); ok && names[0] != all[0].runs.Image {
+		v.warnOfLostShell(ctx, pod, names[0], d.version)
 	}
 	return names[0]
+}
+
+// warnOfLostShell tries the official image of a release. A dry run has not pulled it, and goes by its name.
+func (v *verb) warnOfLostShell(ctx context.Context, pod executor.ShellLoser, image string, release version.Version) {
+	tried := image
+	if v.dryRun {
+		if tried = ""; container.OfficialHasShell(image, release) {
+			return
+		}
+	}
+	if pod.LosesShell(ctx, tried) {
+		v.warnOnce(image + " has no /bin/sh, unlike the members' image: " +
+			"jobs that run etcdctl through sh -c in the pod must call it directly")
+	}
+}
+
+// warnOnce prints the warnings about the target that this command has not printed yet.
+func (v *verb) warnOnce(warnings ...string) {
+	for _, text := range warnings {
+		if !slices.Contains(v.warnings, text) {
+			v.warnings = append(v.warnings, text)
+			_, _ = fmt.Fprintln(v.Stderr, "warning:", text)
+		}
+	}
 }
 
 // pullLine says which official images the passes of a plan name, or returns "".

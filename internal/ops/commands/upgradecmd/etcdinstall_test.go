@@ -10,7 +10,9 @@ import (
 
 	"theseus/internal/base/shellquote"
 	"theseus/internal/etcd/version"
+	"theseus/internal/ops/cli/runcli"
 	"theseus/internal/ops/commands/cluster/provision"
+	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/upgrade/plan"
 	"theseus/test/cluster"
@@ -75,6 +77,48 @@ func TestPlanNamesWhatTheHostsPull(t *testing.T) {
 		if strings.HasPrefix(got, "Pull "+image) != pulled {
 			t.Errorf("%q: got %q", image, got)
 		}
+	}
+}
+
+// podWithShell is a member whose image has a shell. It counts the images that it is made to fetch.
+type podWithShell struct {
+	executor.Executor
+	pulls *int
+}
+
+func (podWithShell) CheckPull(context.Context, string, bool) error { return nil }
+func (podWithShell) LosesShell(context.Context, string) bool       { return true }
+func (x podWithShell) Pull(context.Context, string) error          { *x.pulls++; return nil }
+
+func (podWithShell) Stage(context.Context, executor.Program) (string, error) {
+	return "etcd Version: 3.6.7", nil
+}
+
+func TestLostShellIsToldBeforeTheQuestion(t *testing.T) {
+	var pulls int
+	inv := &inventory.Inventory{Members: []inventory.Member{{Name: "a"}}}
+	choose := func(v *verb, release version.Version) {
+		v.officialImage(t.Context(), inv, map[string]executor.Executor{"a": podWithShell{pulls: &pulls}},
+			[]destination{{runs: executor.Program{Image: "registry.k8s.io/etcd:3.5.16-0"}}}, delivery{official: true, version: release})
+	}
+	var draft verb
+	for _, c := range []struct {
+		release version.Version
+		warns   bool
+	}{{version.V(3, 5, 21), false}, {version.V(3, 6, 4), false}, {version.V(3, 6, 7), true}} {
+		var out strings.Builder
+		draft = verb{Call: &runcli.Call{Stderr: &out}, dryRun: true}
+		if choose(&draft, c.release); strings.Contains(out.String(), "has no /bin/sh") != c.warns || pulls > 0 {
+			t.Errorf("a dry run to %s pulled %d images, and printed %q", c.release, pulls, out.String())
+		}
+	}
+	var out strings.Builder
+	m := &migration{verb: verb{Call: &runcli.Call{Stdout: &out, Stderr: &out}, inv: inv, verbose: true}}
+	if err := m.showProposal(proposal{local: draft.chosenTarget}); err != nil || !strings.Contains(out.String(), "has no /bin/sh") {
+		t.Errorf("the plan: %v\n%s", err, out.String())
+	}
+	if choose(&m.verb, version.V(3, 6, 7)); pulls != 1 || strings.Count(out.String(), "has no /bin/sh") != 1 {
+		t.Errorf("after the answer, with %d pulls:\n%s", pulls, out.String())
 	}
 }
 

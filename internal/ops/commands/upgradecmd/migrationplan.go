@@ -25,6 +25,7 @@ func (m *migration) showProposal(p proposal) (err error) {
 	if shown.Steps, err = rollout.StepsFor(p.plan, m.flags.member); err != nil {
 		return m.refused(err)
 	}
+	defer m.warnOnce(p.local.warnings...) // the draft has printed nothing
 	m.emitFindings(p.remarks)
 	m.emitPlan(untilFinish(shown))
 	w := m.prose()

@@ -162,7 +162,8 @@ type Puller interface {
 
 // ShellLoser is an executor whose member may be given an image without the shell that its own has.
 type ShellLoser interface {
-	// LosesShell reports whether /bin/sh runs in the member's image, and not in ref, which the host has.
+	// LosesShell reports whether /bin/sh runs in the member's image, and not in ref, which the host has. An empty ref
+	// stands for any image without a shell.
 	LosesShell(ctx context.Context, ref string) bool
 }
 

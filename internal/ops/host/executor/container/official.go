@@ -42,6 +42,16 @@ func OfficialImage(image string, release version.Version) string {
 	return ""
 }
 
+// OfficialHasShell reports whether a result of [OfficialImage] is known to have /bin/sh. Newer ones are distroless.
+func OfficialHasShell(image string, release version.Version) bool {
+	lastPatch := map[version.Version]int{version.V3_4: 13, version.V3_5: 6}
+	if m := kubernetesImage().FindStringSubmatch(image); m != nil && m[2] != "" { // Kubernetes added a shell for longer
+		lastPatch[version.V3_5], lastPatch[version.V3_6] = 21, 4
+	}
+	last, some := lastPatch[version.V(release.Major, release.Minor, 0)]
+	return release.Less(version.V3_4) || some && release.Patch <= last
+}
+
 // CheckPull implements [executor.Puller].
 func (x *docker) CheckPull(ctx context.Context, ref string, offline bool) error {
 	live, err := x.live(ctx)

@@ -141,7 +141,7 @@ func (x *staticPod) LosesShell(ctx context.Context, ref string) bool {
 		_, err := x.tryImage(ctx, f, name, image, []string{"/bin/sh", "-c", ":"})
 		return err == nil
 	}
-	return err == nil && f.image != ref && hasShell(f.image) && !hasShell(ref)
+	return err == nil && f.image != ref && hasShell(f.image) && (ref == "" || !hasShell(ref))
 }
 
 // containerdRoot returns the directory in which containerd keeps images.

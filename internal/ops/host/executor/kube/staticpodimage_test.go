@@ -72,7 +72,7 @@ func TestLosesShell(t *testing.T) {
 	for _, c := range []struct {
 		from, to string
 		want     bool
-	}{{"shell-1", "bare", true}, {"shell-1", "shell-2", false}, {"bare-1", "bare-2", false}} {
+	}{{"shell-1", "bare", true}, {"shell-1", "shell-2", false}, {"bare-1", "bare-2", false}, {"shell-1", "", true}, {"bare-1", "", false}} {
 		hosttest.WriteFile(t, manifest, "kind: Pod\nmetadata:\n  name: etcd\nspec:\n  containers:\n  - name: etcd\n    image: "+c.from+"\n")
 		x := open(t, executor.Spec{Kind: "staticpod", Manifest: manifest, Crictl: []string{"false"},
 			TryImage: []string{"sh", "-c", `case $0 in shell*) ;; *) exit 1 ;; esac`, "{image}"},
