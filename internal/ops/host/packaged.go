@@ -84,7 +84,7 @@ keep) f=$(file "$2") && case $f in "$kept"/*) ;;
 unpack) f=$(file "$2") && mkdir "$kept/unpacked" && unpack "$f" "$kept/unpacked" >&2 && find "$kept/unpacked" -type f | program ;;
 needs) f=$(file "$2") && needs "$f" >&2 ;;
 trial) f=$(file "$2") && d=$(scratch) && trap 'rm -rf "$d"' EXIT && unpack "$f" "$d" &&
-	p=$(find "$d" -type f | program) && shift 3 && ETCD_UNSUPPORTED_ARCH=$(host_arch) "$p" "$@" 2>&1 ;;
+	p=$(find "$d" -type f | program) && mark_copy "$f" "$p" && shift 3 && (unset -f id && exec_trial root host "$p" "$@" 2>&1) ;;
 install) f=$(file "$2") && install "$f" >&2 ;;
 esac`
 

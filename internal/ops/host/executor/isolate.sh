@@ -6,9 +6,11 @@ export LC_ALL=C ETCD_UNSUPPORTED_ARCH=
 top=/sys/trial
 untried() { echo "untried $1" && exit 0; }
 fails() { echo "exited 1" && echo "$1" && exit 0; }
-as_member() { case ${user%%:*} in 0 | root) (exec env -i "PATH=$PATH" "$@") ;; *) (exec_as "$user" "$@") ;; esac }
+as_member() (cd / && exec_as "$user" "$@")
 
 [ $$ = 1 ] && mount -n --make-rprivate / 2>/dev/null || untried "the host does not allow private mounts"
+! is_root "$user" || { exposed=$(exposed_part "$program") && [ -z "$exposed" ]; } ||
+	untried "it runs as root, and another user can change $exposed"
 as_member true 2>/dev/null || untried "no process can be started as user $user"
 awk '$1 == "MemAvailable:" && $2 < 512 * 1024 { exit 1 }' /proc/meminfo || untried "the host has too little free memory"
 [ "$(head -c 4 -- "$program" | tail -c 3)" = ELF ] || fails "exec $program: exec format error"

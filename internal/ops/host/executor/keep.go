@@ -45,8 +45,8 @@ func KeptDirs(spec Spec) []string {
 
 // keepScript copies $1 to $2. Everybody may run the copy, so it gets file capabilities only from a program that everybody
 // may run. A copy without them is still of use: checkCapabilities says how to complete it.
-const keepScript = `umask 022; make_dirs "${2%/*}" && cat -- "$1" >"$2.new" && chmod 755 "$2.new" &&
-	case $(stat -L -c %A -- "$1") in *x) copy_capabilities "$1" "$2.new" || true ;; esac &&
+const keepScript = `umask 022; make_dirs "${2%/*}" && cat -- "$1" >"$2.new" && chmod 755 "$2.new" && mark_copy "$1" "$2.new" &&
+	case $(stat -L -c %A -- "$1") in *[xt]) copy_capabilities "$1" "$2.new" || true ;; esac &&
 	flush "$2.new" && mv -f -- "$2.new" "$2" && flush "${2%/*}" && exit
 	rm -f -- "$2.new"; exit 1`
 
@@ -94,7 +94,7 @@ func (s *Host) keepAs(ctx context.Context, from string, kept Program, pid string
 	if dir := path.Dir(kept.Binary); s.FreeBytes(ctx, dir) < keepRoom {
 		return fmt.Errorf("%s%s needs %d MiB of free space", path.Dir(dir), s.Where(), keepRoom>>20)
 	}
-	if _, err := s.Script(ctx, capabilityFunctions+keepScript, from, kept.Binary); err != nil {
+	if _, err := s.Script(ctx, TrialFunctions+capabilityFunctions+keepScript, from, kept.Binary); err != nil {
 		return fmt.Errorf("copy it to %s: %w", kept, err)
 	}
 	if err := s.ExecutableBy(ctx, pid, kept.Binary); err != nil { // a rollback must not find it

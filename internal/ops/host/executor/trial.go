@@ -5,13 +5,12 @@ import (
 	"context"
 	_ "embed" // for trial.sh
 	"fmt"
-	"os"
-	"os/exec"
 	"runtime"
 	"strconv"
 	"strings"
 
 	"theseus/internal/base/lazy"
+	"theseus/internal/base/shellquote"
 	"theseus/internal/ops/host/hostshell"
 	"theseus/internal/ops/host/launch"
 )
@@ -33,22 +32,15 @@ func ArchOf(env map[string]string) []string {
 	return nil
 }
 
-// VersionHere returns what a program of this machine prints for --version.
-func VersionHere(ctx context.Context, file string) (string, error) {
-	cmd := exec.CommandContext(ctx, file, "--version")
-	cmd.Env = append(os.Environ(), ArchHere)
-	out, err := cmd.Output()
-	return string(out), err
-}
-
 // TrialFunctions is the start of a script that runs a program with exec_trial.
 //
 //go:embed trial.sh
 var TrialFunctions string
 
 const (
-	hostArch    = "host" // see exec_trial
-	codeExposed = 47
+	hostArch          = "host" // see exec_trial
+	codeExposed       = 47
+	codeCannotExecute = 126 // of a shell, and of env
 )
 
 // Runner is what a trial takes from the member.
@@ -123,16 +115,36 @@ func (s *Host) TellVersion(ctx context.Context, p Program) (string, error) {
 	}
 	out, err := s.try(ctx, r, p.Binary, "--version")
 	if hostshell.ExitCode(err) != 0 {
-		why := fmt.Sprintf("get the version of %s: %v", p, err)
-		if strings.Contains(out, "\x7fELF") { // the shell has taken it for a script
-			why = fmt.Sprintf("get the version of %s%s: exec format error", p, s.Where())
-		}
-		return "", &StartError{ProgramMissing, why, "check that it is built for that host's architecture"}
+		return "", s.failedTrial(p, out, err)
 	}
 	if err != nil {
 		return "", fmt.Errorf("get the version of %s: %w", p, err)
 	}
 	return Printed(p, out)
+}
+
+// failedTrial explains why p has exited with err. out is the output of the trial.
+func (s *Host) failedTrial(p Program, out string, err error) *StartError {
+	why, next := fmt.Sprintf("get the version of %s: %v", p, err), "check that it is built for that host's architecture"
+	switch {
+	case strings.Contains(out, "\x7fELF"): // the shell has taken it for a script
+		why = fmt.Sprintf("get the version of %s%s: exec format error", p, s.Where())
+	case hostshell.ExitCode(err) == codeCannotExecute && strings.Contains(out, "Operation not permitted"):
+		why = fmt.Sprintf("get the version of %s%s: the host's policy denies its execution", p, s.Where())
+		next = "if the host runs fapolicyd, run fapolicyd-cli --file add " + shellquote.Word(p.Binary) +
+			" and fapolicyd-cli --update there; otherwise see its audit log"
+	}
+	return &StartError{ProgramMissing, why, next}
+}
+
+// ExposedPart returns a file, directory or link through which a user other than root can change a program, or "".
+// Root must not run a program that has one.
+func (s *Host) ExposedPart(ctx context.Context, program string) (string, error) {
+	out, err := s.Script(ctx, TrialFunctions+`exposed_part "$1"`, program)
+	if err != nil {
+		return "", fmt.Errorf("check who can change %s: %w", program, err)
+	}
+	return strings.TrimSpace(out), nil
 }
 
 var printedArch = lazy.Regexp(`(?m)^Go OS/Arch: \w+/(\w+)$`)

@@ -1,4 +1,5 @@
 # Usage: OPERATION KIND SERVICE HOME CLAIM-FILE CLAIM BINARY IMAGE WAL-DIR [ARGUMENT...]. See machine.go.
+# The executor's trial.sh comes before this script.
 set -eu
 export LC_ALL=C
 PATH=$PATH:/usr/sbin:/sbin
@@ -202,7 +203,7 @@ survey) survey "$@" ;;
 take) take ;;
 knock) knock "$@" ;;
 enable)
-	"$binary" --version >/dev/null
+	(exec_trial root host "$binary" --version) >/dev/null
 	systemctl daemon-reload
 	systemctl enable --quiet -- "$service"
 	for link in /etc/systemd/system/*/"$service.service"; do [ ! -L "$link" ] || flush "${link%/*}"; done

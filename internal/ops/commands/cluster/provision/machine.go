@@ -95,7 +95,7 @@ func (h *machine) argv(op operation, args ...string) []string {
 }
 
 func (h *machine) run(ctx context.Context, op operation, args ...string) (string, error) {
-	return h.Script(ctx, script, h.argv(op, args...)...)
+	return h.Script(ctx, executor.TrialFunctions+script, h.argv(op, args...)...)
 }
 
 func (h *machine) Survey(ctx context.Context) (Survey, error) {

@@ -201,14 +201,36 @@ systemctl start -- "$1" && exit
 systemctl is-failed --quiet -- "$1" || exit 1
 systemctl reset-failed -- "$1"; exit 45`
 
+// runsAsRoot reports whether a unit with these settings does.
+func runsAsRoot(settings []string) bool {
+	return !slices.ContainsFunc(settings, func(line string) bool {
+		user, isUser := strings.CutPrefix(line, "User=")
+		return line == "DynamicUser=yes" || isUser && user != "0" && user != "root"
+	})
+}
+
+// trialCommand returns the ExecStart of a trial. Root only tests its access to a program that another user can change.
+func (x *systemd) trialCommand(ctx context.Context, program string, settings []string) (string, error) {
+	if runsAsRoot(settings) {
+		if exposed, err := x.ExposedPart(ctx, program); exposed != "" || err != nil {
+			return "/usr/bin/env test -x " + unitQuote(program), err
+		}
+	}
+	return unitQuote(program) + " --version", nil
+}
+
 // tryAsUnit reports whether systemd can run a program with --version, in a unit with the given settings.
 func (x *systemd) tryAsUnit(ctx context.Context, program string, settings []string) (bool, error) {
 	const unitFailed = 45
+	command, err := x.trialCommand(ctx, program, settings)
+	if err != nil {
+		return false, err
+	}
 	text := fmt.Sprintf("[Unit]\nDefaultDependencies=no\n[Service]\nType=oneshot\nStandardOutput=null\n"+
-		"TimeoutStartSec=%.0f\nExecStart=%s --version\n%s\n",
-		executor.VersionTimeout.Seconds(), unitQuote(program), strings.ReplaceAll(strings.Join(settings, "\n"), "%", "%%"))
+		"TimeoutStartSec=%.0f\nExecStart=%s\n%s\n",
+		executor.VersionTimeout.Seconds(), command, strings.ReplaceAll(strings.Join(settings, "\n"), "%", "%%"))
 	name := "theseus-trial-" + rand.Text()[:10] + ".service"
-	_, err := x.Script(ctx, executor.TrialFunctions+trialScript, name, text, x.Runner(ctx).Arch)
+	_, err = x.Script(ctx, executor.TrialFunctions+trialScript, name, text, x.Runner(ctx).Arch)
 	if err != nil && hostshell.ExitCode(err) != unitFailed {
 		return false, fmt.Errorf("try %s under systemd: %w", program, err)
 	}
