@@ -40,7 +40,7 @@ func costOf(members []facts.Member, steps []plan.Step, rehearses bool) (c cost) 
 	restarts := len(lists.Filter(steps, func(s plan.Step) bool { return s.Kind == plan.Swap }))
 	reads := 2*len(members) + 2*passes // all for the backup and at the end, and two for each release
 	if rehearses {
-		copies := rehearsal.Copies(members)
+		copies := rehearsal.Copies(members, rehearsal.TempDir(members))
 		c.copiesInTemp = rehearsal.Space(size, copies)
 		restarts += copies * (1 + passes)
 	}
@@ -61,14 +61,15 @@ func (m *migration) costText(members []facts.Member, steps []plan.Step) string {
 	if c.copiesInTemp == 0 {
 		return text + "."
 	}
-	text += fmt.Sprintf(", and %s for the rehearsal in %s.", human.Bytes(c.copiesInTemp), os.TempDir())
+	temp := rehearsal.TempDir(members)
+	text += fmt.Sprintf(", and %s for the rehearsal in %s.", human.Bytes(c.copiesInTemp), temp)
 	fetches := true
 	for i, member := range members {
 		if m.inv.Members[i].Host.SSH == "" && member.Image == "" {
 			fetches = false
 		}
 	}
-	if err := rehearsal.Obstacle(os.TempDir(), c.copiesInTemp, fetches); err != nil {
+	if err := rehearsal.Obstacle(temp, c.copiesInTemp, fetches); err != nil {
 		text += fmt.Sprintf("\nwarning: the %s will probably need --no-rehearsal, because %v", m.terms().noun, err)
 	}
 	return text

@@ -6,7 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
+	"strings"
 	"sync"
 
 	"theseus/internal/ops/cli/command"
@@ -31,7 +31,8 @@ func (m *migration) getReady(ctx context.Context, p *proposal) error {
 	var beside sync.WaitGroup
 	inv := *m.inv // the copy of the programs changes the target
 	if !m.noRehearsal.Given() && !stopsAll(p.plan) {
-		_, _ = fmt.Fprintf(m.Stderr, "taking a backup, and rehearsing the %s on a copy in %s ...\n", m.terms().noun, os.TempDir())
+		_, _ = fmt.Fprintf(m.Stderr, "taking a backup, and rehearsing the %s on a copy in %s ...\n", m.terms().noun,
+			rehearsal.TempDir(p.facts.Members))
 		beside.Go(func() { t = m.try(reading, &inv, p) })
 	} else if p.comparesByBackup() {
 		_, _ = fmt.Fprintln(m.Stderr, backupLine)
@@ -81,6 +82,7 @@ func (m *migration) judgeRehearsal(ctx context.Context, r rehearsal.Rehearsal, e
 		return fmt.Errorf("rehearse: %w; no member was changed. To go on without a rehearsal, add --no-rehearsal", err)
 	case r.Passed && r.Load != nil && !m.verbose:
 		_, _ = fmt.Fprintf(m.prose(), "the rehearsal passed: %d of %d acknowledged writes lost\n", r.Load.Lost, r.Load.Acked)
+		_, _ = fmt.Fprintf(m.prose(), "it did not try: %s\n", strings.Join(r.NotChecked, "; "))
 		return nil
 	}
 	if !m.verbose {

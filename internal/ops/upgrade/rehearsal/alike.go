@@ -6,14 +6,25 @@ import (
 
 	"theseus/internal/etcd/facts"
 	"theseus/internal/etcd/setting"
+	"theseus/internal/storage/storehash"
 )
 
-// Copies returns how many members [BeforeRun] copies: one if nothing that a copy takes along differs between them.
-func Copies(members []facts.Member) int {
+// Copies returns how many members [BeforeRun] copies into dir.
+func Copies(members []facts.Member, dir string) int {
+	return copiesFor(members, roomFor(dir, spaceFor(members, len(members))) == nil)
+}
+
+// copiesFor lets one copy stand for members with the same release and settings, if there is no room for all, or if
+// their store is large and they have no peer certificates to try on each other.
+func copiesFor(members []facts.Member, roomForAll bool) int {
 	differs := func(m facts.Member) bool {
 		return facts.ReleaseOf(m) != facts.ReleaseOf(members[0]) || !maps.Equal(copiedSettings(m), copiedSettings(members[0]))
 	}
-	if slices.ContainsFunc(members, differs) {
+	peerTLS := func(m facts.Member) bool {
+		return slices.ContainsFunc(m.Sees, func(p facts.Peer) bool { return speaksTLS(p.Peers...) })
+	}
+	small := !slices.ContainsFunc(members, storehash.Large)
+	if slices.ContainsFunc(members, differs) || roomForAll && (small || slices.ContainsFunc(members, peerTLS)) {
 		return len(members)
 	}
 	return 1

@@ -1,6 +1,9 @@
 package rehearsal
 
 import (
+	"io"
+	"slices"
+	"strings"
 	"testing"
 
 	"theseus/internal/etcd/facts"
@@ -30,8 +33,38 @@ func TestOneCopyStandsOnlyForMembersThatAreAlike(t *testing.T) {
 			}})
 		}
 		c.change(&members[2])
-		if got := Copies(members); got != c.copies {
+		if got := copiesFor(members, false); got != c.copies {
 			t.Errorf("%s: %d copies, want %d", name, got, c.copies)
 		}
+	}
+}
+
+func TestAllAreCopiedWithPeerTLSOrASmallStore(t *testing.T) {
+	for _, c := range []struct {
+		size   int64
+		peer   string
+		room   bool
+		copies int
+	}{
+		{1 << 20, "http://a:2380", true, 3},
+		{1 << 30, "http://a:2380", true, 1},
+		{1 << 30, "https://a:2380", true, 3},
+		{1 << 30, "https://a:2380", false, 1},
+	} {
+		m := facts.Member{DBSize: c.size, Sees: []facts.Peer{{Peers: []string{c.peer}}}}
+		if got := copiesFor([]facts.Member{m, m, m}, c.room); got != c.copies {
+			t.Errorf("%+v: %d copies", c, got)
+		}
+	}
+}
+
+func TestReportNamesWhatWasNotTried(t *testing.T) {
+	r := &rehearsal{o: Options{Out: io.Discard}}
+	r.skipRollback("it needs a downgrade")
+	res := concluded(r.res)
+	var out strings.Builder
+	must(t, Show(&out, res))
+	if !slices.Contains(res.NotChecked, "the rollback") || !strings.Contains(out.String(), "Not tried: the rollback") {
+		t.Errorf("not checked: %q\n%s", res.NotChecked, out.String())
 	}
 }

@@ -99,7 +99,7 @@ func TestCopyIsClosed(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			r := &rehearsal{dir: t.TempDir(), o: Options{Inventory: inv, Out: t.Output()}}
+			r := &rehearsal{dir: openDir(t), o: Options{Inventory: inv, Out: t.Output()}}
 			if r.facts, err = gather.All(t.Context(), inv, true); err == nil {
 				err = r.open(t.Context())
 			}

@@ -35,7 +35,7 @@ func TestRehearsePredicts(t *testing.T) {
 	const passesTrial = `case "$*" in *--version*) exit 0;; esac; ` // so that it fails only at the real start
 	bad := script(t, cluster.Theseus(t).Path, passesTrial+"echo 'panic: no such thing' >&2; exit 2")
 	c, file := rehearsal.Production(t, cluster.Options{Size: 3, Binary: cluster.Etcd(t, "3.4")}, bad)
-	was, tmp := rehearsal.PIDs(c), t.TempDir()
+	was, tmp := rehearsal.PIDs(c), rehearsal.OpenDir(t)
 	t.Setenv("TMPDIR", tmp)
 	var out, errs bytes.Buffer
 	if code := command.Main(upgradecmd.Command(), []string{"rehearse", "-f", file, "-o", "json"}, &out, &errs); code != 3 {

@@ -1,4 +1,4 @@
 package rehearsal
 
 // Helpers for the tests that go through the command line.
-var Production, PIDs, Scratches, Untouched = production, pids, scratches, untouched
+var Production, PIDs, Scratches, Untouched, OpenDir = production, pids, scratches, untouched, openDir

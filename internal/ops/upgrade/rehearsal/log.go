@@ -85,7 +85,11 @@ func (r *rehearsal) learn(ctx context.Context, s *scratch) (err error) {
 	if err != nil {
 		return err
 	}
-	defer l.gate.close() // after the learner's removal
+	defer l.gate.close()                        // after the learner's removal
+	defer func() { _ = os.RemoveAll(l.lent) }() // also with --keep; otherwise the guard removes it
+	if err := l.prepare(); err != nil {
+		return fmt.Errorf("prepare the learner: %w", err)
+	}
 	if r.o.Joining != nil {
 		r.o.Joining()
 	}
@@ -119,15 +123,18 @@ type learner struct {
 	r       *rehearsal
 	s       *scratch
 	dir     string
+	sockets string // its working directory
+	lent    string // has copies of the peer certificates and keys that the account cannot read
 	peer    string // its peer URL
 	listen  string // the same by its address, or its socket behind the gate
 	gate    *gate  // nil if the learner authenticates its peers
 	program Member
+	set     map[string]string // the settings of that program's member
 	flags   []string
 	joined  string // what --initial-cluster is, once it is added
 }
 
-// The learner's sockets in the copy's directory. etcd requires the form HOST:PORT.
+// The learner's sockets in its working directory. etcd requires the form HOST:PORT.
 const (
 	learnerClients = "localhost:1"
 	learnerPeers   = "localhost:2"
@@ -147,7 +154,8 @@ func (r *rehearsal) newLearner(ctx context.Context, s *scratch) (*learner, error
 	if err != nil {
 		return nil, err
 	}
-	l := &learner{r: r, s: s, dir: filepath.Join(s.dir, plan.Learner+".etcd")}
+	base := filepath.Join(s.dir, plan.Learner)
+	l := &learner{r: r, s: s, dir: base + ".etcd", sockets: base + ".sockets", lent: base + ".lent"}
 	// The oldest program is one that the cluster takes.
 	i, secure := 0, false
 	for j, m := range r.facts.Members {
@@ -161,11 +169,7 @@ func (r *rehearsal) newLearner(ctx context.Context, s *scratch) (*learner, error
 		return nil, err
 	}
 	l.program = s.members[i]
-	for _, name := range strings.Fields(learnerFlags + " " + peerPort.flags) {
-		if set[name] != "" && !strings.HasPrefix(name, "experimental-") {
-			l.flags = append(l.flags, "--"+name+"="+set[name])
-		}
-	}
+	l.set = set
 	name, err := certified(set["peer-cert-file"], ip)
 	if err != nil {
 		return nil, err
@@ -182,9 +186,31 @@ func (r *rehearsal) newLearner(ctx context.Context, s *scratch) (*learner, error
 	}
 	l.listen = scheme("unix", secure) + learnerPeers
 	l.gate = openGate(listener, members, func(ctx context.Context) (net.Conn, error) {
-		return dialSocket(ctx, s.dir, learnerPeers)
+		return dialSocket(ctx, l.sockets, learnerPeers)
 	})
 	return l, nil
+}
+
+// prepare creates the learner's directories, and chooses its flags.
+func (l *learner) prepare() error {
+	a := l.s.account
+	if err := cmp.Or(a.give(l.dir), a.give(l.sockets), os.Mkdir(l.lent, 0o700), a.share(l.lent)); err != nil {
+		return err
+	}
+	for name := range strings.FieldsSeq(learnerFlags + " " + peerPort.flags) {
+		value := l.set[name]
+		if value == "" || strings.HasPrefix(name, "experimental-") {
+			continue
+		}
+		if strings.HasSuffix(name, "-file") && unix.Access(value, unix.R_OK) == nil {
+			var err error
+			if value, err = a.lend(value, filepath.Join(l.lent, name)); err != nil {
+				return err
+			}
+		}
+		l.flags = append(l.flags, "--"+name+"="+value)
+	}
+	return nil
 }
 
 // certified is this machine's address, or the name that a certificate has for it instead.
@@ -314,7 +340,7 @@ func (l *learner) run(ctx context.Context, x executor.Executor) error {
 		return cmp.Or(err, errors.New("the cluster has no leader"))
 	}
 	for _, socket := range []string{learnerClients, learnerPeers, learnerMetrics} {
-		_ = os.Remove(filepath.Join(l.s.dir, socket)) // etcd leaves them if it is stopped before it is ready
+		_ = os.Remove(filepath.Join(l.sockets, socket)) // etcd leaves them if it is stopped before it is ready
 	}
 	if err = remote.Bounded(ctx, probe.HostTimeout, x.Start); err == nil {
 		err = l.level(ctx, x, c.Leader.View.Index+1)
@@ -358,7 +384,7 @@ func (l *learner) spec() host.Spec {
 	env := slices.DeleteFunc(slices.Clone(l.program.env), func(kv string) bool {
 		return strings.HasPrefix(kv, "ETCD_") && kv != executor.ArchHere
 	})
-	return host.Spec{Kind: string(executor.KindProcess), Command: append(args, l.flags...), Env: env, Dir: l.s.dir, PIDFile: base + ".pid", Log: base + ".log"}
+	return host.Spec{Kind: string(executor.KindProcess), Command: append(args, l.flags...), Env: env, Dir: l.sockets, PIDFile: base + ".pid", Log: base + ".log"}
 }
 
 // known waits until all members have the learner in their list: one that starts before is
@@ -378,7 +404,7 @@ func (l *learner) known(ctx context.Context) error {
 // level waits until the learner has applied so many entries.
 func (l *learner) level(ctx context.Context, x executor.Executor, want uint64) error {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return dialSocket(ctx, l.s.dir, learnerMetrics)
+		return dialSocket(ctx, l.sockets, learnerMetrics)
 	}
 	client := &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
 	return l.wait(ctx, func() error {

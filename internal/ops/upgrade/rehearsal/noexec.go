@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"theseus/internal/ops/host/executor"
 )
 
 // onNoexec reports whether a file has the mode of a program, and still cannot be executed.
@@ -15,10 +17,13 @@ func onNoexec(file string) bool {
 	return err == nil && info.Mode().IsRegular() && info.Mode()&0o100 != 0 && unix.Access(file, unix.X_OK) != nil
 }
 
-// runnable returns a copy of a program that is on a file system with noexec, as the cache in a home directory may be.
-// Otherwise, and if that copy cannot be made, it returns file.
+// runnable returns a copy of a program that is on a file system with noexec, as the cache in a home directory may be,
+// or that is closed to the account. Otherwise, and if that copy cannot be made, it returns file.
 func (r *rehearsal) runnable(file string) string {
-	if !onNoexec(file) {
+	if found, err := executor.LookPathHere(file); err == nil {
+		file = found
+	}
+	if !onNoexec(file) && r.account.runs(file) {
 		return file
 	}
 	dir, err := os.MkdirTemp(r.dir, "program-")
@@ -26,10 +31,15 @@ func (r *rehearsal) runnable(file string) string {
 		return file
 	}
 	copied := filepath.Join(dir, filepath.Base(file))
-	if copyProgram(file, copied) != nil {
+	if copyProgram(file, copied) != nil || markCopy(dir, copied) != nil {
 		return file
 	}
 	return copied
+}
+
+// markCopy lets the account run a program in dir. The sticky bit keeps root from running it: see [executor.RootMayRun].
+func markCopy(dir, file string) error {
+	return errors.Join(os.Chmod(dir, 0o755), os.Chmod(file, 0o755|os.ModeSticky))
 }
 
 func copyProgram(from, to string) error {
@@ -38,7 +48,11 @@ func copyProgram(from, to string) error {
 		return err
 	}
 	defer func() { _ = in.Close() }()
-	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o700)
+	return writeNew(to, in)
+}
+
+func writeNew(name string, in io.Reader) error {
+	out, err := os.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ func TestProgramInANoexecCacheIsCopied(t *testing.T) {
 	const variable = "NOEXEC_TEST_DIR"
 	if dir := os.Getenv(variable); dir != "" {
 		must(t, os.WriteFile(dir+"/etcd", []byte("#!/bin/sh\necho etcd Version: 3.5.1\n"), 0o700))
-		r := &rehearsal{dir: t.TempDir()}
+		r := withAccount(t)
 		r.o.To = dir + "/etcd"
 		r.facts.Target.Version = version.V3_5
 		_, _, err := r.newPrograms(t.Context())

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
@@ -36,8 +35,9 @@ type source func(ctx context.Context, dir string) (file string, err error)
 
 // program is a file that runs here.
 type program struct {
-	file string
-	is   facts.Release
+	file   string
+	origin string // file, or what that is a copy of
+	is     facts.Release
 }
 
 func fromFile(file string) source {
@@ -62,6 +62,27 @@ func fromPackage(name string) source {
 		return nil
 	}
 	return func(ctx context.Context, dir string) (string, error) { return host.ExtractPackage(ctx, name, dir) }
+}
+
+// findPrograms chooses the account, sets the target and the hops, and returns what the copies start with. Root is the
+// last resort, as on a machine that lets no other user run them.
+func (r *rehearsal) findPrograms(ctx context.Context) (old []program, err error) {
+	find := func() (err error) {
+		if old, err = r.oldPrograms(ctx); err == nil {
+			r.target, r.hops, err = r.newPrograms(ctx)
+		}
+		return err
+	}
+	if r.account = pickAccount(); r.account != 0 && r.account.share(r.dir) == nil && r.account.reads(r.dir) {
+		if err = find(); err == nil || ctx.Err() != nil {
+			return old, err
+		}
+	}
+	r.account = 0
+	if again := find(); again != nil {
+		return nil, cmp.Or(err, again)
+	}
+	return old, nil
 }
 
 // oldPrograms returns what the copy of each member starts with. Each release is fetched once.
@@ -102,7 +123,7 @@ func (r *rehearsal) releaseOf(m facts.Member) (release facts.Release) {
 
 func (r *rehearsal) oldProgram(ctx context.Context, member string, want facts.Release) (program, error) {
 	if r.o.From != "" {
-		return named(ctx, "--from-binary", r.runnable(r.o.From), want)
+		return r.named(ctx, "--from-binary", r.o.From, want)
 	}
 	var sources []source
 	for i, m := range r.facts.Members {
@@ -138,7 +159,7 @@ func (r *rehearsal) newPrograms(ctx context.Context) (target inventory.Program, 
 	}
 	var p program
 	if r.o.To != "" {
-		p, err = named(ctx, "--to-binary", r.runnable(r.o.To), releaseOfTarget(r.facts.Target))
+		p, err = r.named(ctx, "--to-binary", r.o.To, releaseOfTarget(r.facts.Target))
 	} else if p, err = r.newProgram(ctx, r.facts.Target); err != nil {
 		err = skipped(ctx, "the target (%s): %w: pass a program that runs here to 'upgrade rehearse --to-binary'",
 			r.facts.Target, err)
@@ -156,7 +177,7 @@ func (r *rehearsal) newProgram(ctx context.Context, t plan.Target) (program, err
 		return compatible(is, want) && is.Product == cmp.Or(want.Product, is.Product)
 	}
 	for _, file := range r.local {
-		if p, err := examine(ctx, r.runnable(file)); err == nil && p.is == want {
+		if p, err := r.examine(ctx, file); err == nil && p.is == want {
 			return p, nil
 		}
 	}
@@ -167,7 +188,7 @@ func (r *rehearsal) newProgram(ctx context.Context, t plan.Target) (program, err
 	}
 	p, err := r.first(ctx, fits, fromFile(t.Binary), fromImage(entry.Host, t.Image), fromPackage(t.Package),
 		fromFile(own), fromHostFile(entry, t.Binary, fileName(t.Theseus)))
-	if err == nil && p.file == own && own != t.Binary {
+	if err == nil && p.origin == own && own != t.Binary {
 		r.say("target      this program, which has the target's version")
 	}
 	return p, err
@@ -178,14 +199,11 @@ func compatible(is, want facts.Release) bool {
 }
 
 // named checks a program that the operator has given.
-func named(ctx context.Context, flag, name string, want facts.Release) (program, error) {
-	file, err := exec.LookPath(name)
-	if err != nil && !strings.Contains(name, "/") {
-		file, err = exec.LookPath("./" + name)
+func (r *rehearsal) named(ctx context.Context, flag, name string, want facts.Release) (program, error) {
+	if _, err := exec.LookPath(name); err != nil && !strings.Contains(name, "/") {
+		name = "./" + name
 	}
-	if err == nil {
-		file, err = filepath.Abs(file) // the copies run in another directory
-	}
+	file, err := executor.LookPathHere(r.runnable(name))
 	if err != nil && onNoexec(name) {
 		return program{}, skipped(ctx, "%s is on a file system that is mounted noexec: set TMPDIR to a directory that "+
 			"allows programs and has room for a copy", name)
@@ -193,7 +211,7 @@ func named(ctx context.Context, flag, name string, want facts.Release) (program,
 	if err != nil {
 		return program{}, fmt.Errorf("%s: %w: name an executable file", flag, err)
 	}
-	p, err := examine(ctx, file)
+	p, err := r.examine(ctx, file)
 	switch {
 	case errors.Is(err, errForeign):
 		return p, skipped(ctx, "%s: %w: pass another build to 'upgrade rehearse %s'", name, err, flag)
@@ -217,13 +235,17 @@ func (r *rehearsal) first(ctx context.Context, fits func(facts.Release) bool, so
 			return program{}, err
 		}
 		var p program
-		if p.file, err = get(ctx, dir); err == nil {
-			p, err = examine(ctx, p.file)
+		file, err := get(ctx, dir)
+		if err == nil && strings.HasPrefix(file, dir+"/") {
+			err = markCopy(dir, file)
+		}
+		if err == nil {
+			p, err = r.examine(ctx, file)
 		}
 		if err == nil && fits(p.is) {
 			return p, nil
 		}
-		why = cmp.Or(why, err, fmt.Errorf("%s is %s", p.file, p.is))
+		why = cmp.Or(why, err, fmt.Errorf("%s is %s", p.origin, p.is))
 	}
 	return program{}, cmp.Or(why, errors.New("it is not on this machine"))
 }
@@ -231,12 +253,18 @@ func (r *rehearsal) first(ctx context.Context, fits func(facts.Release) bool, so
 // busyRetry is the pause while a child that was forked during a download still has the file open.
 const busyRetry = 10 * time.Millisecond
 
-// examine runs an existing file for its version.
-func examine(ctx context.Context, file string) (program, error) {
+// examine runs an existing file for its version, as the user who would run the copies.
+func (r *rehearsal) examine(ctx context.Context, origin string) (program, error) {
+	file := r.runnable(origin)
+	if r.account.uid() == 0 {
+		if err := executor.RootMayRun(ctx, file); err != nil {
+			return program{}, fmt.Errorf("%w as an unprivileged user, and %w", errForeign, err)
+		}
+	}
 	var out string
 	err := remote.Bounded(ctx, probe.HostTimeout, func(ctx context.Context) (err error) {
 		for range wait.Every(ctx, busyRetry, nil) {
-			out, err = executor.VersionHere(ctx, file)
+			out, err = executor.VersionAs(ctx, file, r.account.uid())
 			if !errors.Is(err, syscall.ETXTBSY) {
 				return err
 			}
@@ -250,11 +278,11 @@ func examine(ctx context.Context, file string) (program, error) {
 	case errors.Is(err, os.ErrNotExist):
 		err = fmt.Errorf("%w, because it needs another C library", errForeign)
 	case errors.Is(err, os.ErrPermission):
-		err = fmt.Errorf("%w; if the temporary directory is mounted noexec, set TMPDIR", err)
+		err = fmt.Errorf("%w (%w); if the temporary directory is mounted noexec, set TMPDIR", errForeign, err)
 	case exited:
 		err = fmt.Errorf("%w (%w, %q)", errForeign, err, hostshell.Clip(strings.TrimSpace(string(exit.Stderr))))
 	}
-	return program{file, facts.ParseRelease(out)}, err
+	return program{file, origin, facts.ParseRelease(out)}, err
 }
 
 // skipped returns an [ErrSkipped], unless the rehearsal was interrupted.

@@ -29,7 +29,8 @@ func TestProgramsAreFetched(t *testing.T) {
 	c, file := production(t, cluster.Options{Binary: etcd}, "")
 	inv, err := inventory.Load(file)
 	must(t, err)
-	r := &rehearsal{dir: t.TempDir(), o: Options{Inventory: inv}}
+	r := withAccount(t)
+	r.o.Inventory = inv
 	r.facts, err = gather.All(t.Context(), inv, true)
 	must(t, err)
 	want := facts.ReleaseOf(r.facts.Members[0])
@@ -47,7 +48,7 @@ func TestProgramsAreFetched(t *testing.T) {
 	far := inventory.Member{Host: host.Spec{SSH: server.Target, SSHKey: server.Dir + "/id"}}
 	must(t, download(t.Context(), far, c.Members[0].PID(), "", r.dir+"/etcd"))
 	t.Chdir(r.dir)
-	if p, err := named(t.Context(), "", "./etcd", want); err != nil || !filepath.IsAbs(p.file) {
+	if p, err := r.named(t.Context(), "", "./etcd", want); err != nil || !filepath.IsAbs(p.file) {
 		t.Errorf("over SSH, and by a relative path: %v, %v", p, err)
 	}
 
@@ -67,12 +68,12 @@ func TestForeignProgramIsSkipped(t *testing.T) {
 	} {
 		file := filepath.Join(t.TempDir(), "etcd")
 		must(t, os.WriteFile(file, []byte(text), 0o700))
-		_, err := named(t.Context(), "", file, facts.Release{})
+		_, err := withAccount(t).named(t.Context(), "", file, facts.Release{})
 		if !errors.Is(err, ErrSkipped) || !strings.Contains(err.Error(), why) {
 			t.Errorf("%s: %v", why, err)
 		}
 	}
-	if _, err := named(t.Context(), "", "./mistyped", facts.Release{}); err == nil || errors.Is(err, ErrSkipped) {
+	if _, err := withAccount(t).named(t.Context(), "", "./mistyped", facts.Release{}); err == nil || errors.Is(err, ErrSkipped) {
 		t.Errorf("a missing file: %v", err)
 	}
 }

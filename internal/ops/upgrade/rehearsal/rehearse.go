@@ -70,6 +70,7 @@ type Rehearsal struct {
 	V2          string           `json:"v2,omitempty"` // what was verified of the v2 API
 	Wall        float64          `json:"wall"`         // seconds
 	Kept        string           `json:"kept,omitempty"`
+	Untried     []string         `json:"-"` // the part of NotChecked that depends on the cluster and the plan
 	Passed      bool             `json:"passed"`
 	outcome.Report
 }
@@ -94,9 +95,10 @@ type rehearsal struct {
 	s     *scratch
 	m     manifest.Manifest
 
-	target inventory.Program   // on this machine
-	hops   []inventory.Program // likewise
-	local  []string            // files that may be hops
+	account account
+	target  inventory.Program   // on this machine
+	hops    []inventory.Program // likewise
+	local   []string            // files that may be hops
 
 	brief bool // see [BeforeRun]
 }
@@ -133,8 +135,8 @@ func newResult(o Options) Rehearsal {
 }
 
 // BeforeRun is the rehearsal that precedes an upgrade. It uses the facts and the backup that the caller has, and tries
-// only what can differ: members that have the same release and settings get one copy, and a rollback is tried only
-// if it needs no downgrade. programs are files on this machine that may serve as hops.
+// only what can differ: one copy may stand for all members (see [Copies]), and a rollback is tried only if it needs no
+// downgrade. programs are files on this machine that may serve as hops.
 func BeforeRun(ctx context.Context, o Options, f plan.Facts, taken manifest.Manifest, programs ...string) (Rehearsal, error) {
 	return (&rehearsal{o: o, facts: f, m: taken, local: programs, brief: true}).run(ctx)
 }
@@ -165,7 +167,7 @@ func (r *rehearsal) run(ctx context.Context) (_ Rehearsal, err error) {
 			return r.res, err
 		}
 	}
-	if r.dir, err = os.MkdirTemp(o.Dir, scratchPrefix); err != nil {
+	if r.dir, err = os.MkdirTemp(cmp.Or(o.Dir, TempDir(r.facts.Members)), scratchPrefix); err != nil {
 		return r.res, fmt.Errorf("create a directory for the temporary cluster: %w", err)
 	}
 	guard, err := watch(r.dir, o.Keep)
@@ -199,11 +201,8 @@ func (r *rehearsal) say(format string, args ...any) {
 
 // open takes the backup and makes the copy.
 func (r *rehearsal) open(ctx context.Context) error {
-	old, err := r.oldPrograms(ctx)
+	old, err := r.findPrograms(ctx)
 	if err != nil {
-		return err
-	}
-	if r.target, r.hops, err = r.newPrograms(ctx); err != nil {
 		return err
 	}
 	tls, err := seal(ctx, r.o.Inventory, r.facts)
@@ -214,9 +213,13 @@ func (r *rehearsal) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r.brief && Copies(r.facts.Members) < len(members) {
+	if r.brief && Copies(r.facts.Members, r.dir) < len(members) {
 		members = members[:1]
 		r.unlike("one copy stands for all members, which have the same release and settings")
+		r.res.Untried = append(r.res.Untried, "connections between members")
+		if tls.members[members[0].Name]["cert-file"] != nil {
+			r.res.Untried = append(r.res.Untried, "the other members' certificates")
+		}
 	}
 	if r.m, err = r.backup(ctx); err != nil {
 		return err
@@ -404,16 +407,13 @@ func (r *rehearsal) backAndForth(ctx context.Context, p plan.Plan, o rollout.Run
 		r.res.Back = "the plan replaces no member"
 		return true
 	case len(r.s.members) == 1 && p.Steps[first].Target.Theseus && !r.facts.Target.Theseus:
-		r.res.Back = "not tested: the only member would go back to Theseus, which raises the cluster version"
-		r.say("%s", r.res.Back)
+		r.skipRollback("not tested: the only member would go back to Theseus, which raises the cluster version")
 		return true
 	case r.brief && end == plan.LowerFirst:
-		r.res.Back = "not tested, because it needs a downgrade; 'theseus upgrade rehearse' tests it"
-		r.say("%s", r.res.Back)
+		r.skipRollback("not tested, because it needs a downgrade; 'theseus upgrade rehearse' tests it")
 		return true
 	case end != plan.SwapBack && end != plan.LowerFirst:
-		r.res.Back = "not tested, because after this plan the rollback path is: " + rollout.WayText(p.Steps, end)
-		r.say("%s", r.res.Back)
+		r.skipRollback("not tested, because after this plan the rollback path is: " + rollout.WayText(p.Steps, end))
 		return true
 	}
 	name := p.Steps[first].Member
@@ -430,6 +430,12 @@ func (r *rehearsal) backAndForth(ctx context.Context, p plan.Plan, o rollout.Run
 	}
 	r.res.Back = name
 	return true
+}
+
+func (r *rehearsal) skipRollback(why string) {
+	r.res.Back = why
+	r.res.Untried = append(r.res.Untried, "the rollback")
+	r.say("%s", why)
 }
 
 // went turns the end of a run into a prediction. It tells whether the run went well.

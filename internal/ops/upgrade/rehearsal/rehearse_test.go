@@ -99,7 +99,7 @@ func scratches(t *testing.T, dir string) []string {
 func TestRehearse(t *testing.T) {
 	t.Parallel()
 	c, file := production(t, cluster.Options{Size: 3, Binary: cluster.Etcd(t, "3.4"), Args: []string{"--snapshot-count=5000", "--quota-backend-bytes", "100000000"}}, cluster.Theseus(t).Path)
-	was, tmp := pids(c), t.TempDir()
+	was, tmp := pids(c), openDir(t)
 	inv, err := inventory.Load(file)
 	if err != nil {
 		t.Fatal(err)
@@ -152,7 +152,7 @@ func TestRehearseHops(t *testing.T) {
 				t.Fatal(err)
 			}
 			var out bytes.Buffer
-			r, err := Rehearse(t.Context(), Options{Inventory: inv, Dir: t.TempDir(), Out: &out})
+			r, err := Rehearse(t.Context(), Options{Inventory: inv, Dir: openDir(t), Out: &out})
 			_ = Show(&out, r)
 			if err != nil || len(r.Predictions) > 0 || r.Load == nil {
 				t.Errorf("%v\n%s", err, out.String())
@@ -165,7 +165,7 @@ func TestRehearseHops(t *testing.T) {
 func TestRehearseInterrupted(t *testing.T) {
 	t.Parallel()
 	c, file := production(t, cluster.Options{Size: 1, Binary: cluster.Etcd(t, "3.4")}, cluster.Theseus(t).Path)
-	was, tmp := pids(c), t.TempDir()
+	was, tmp := pids(c), openDir(t)
 	inv, err := inventory.Load(file)
 	if err != nil {
 		t.Fatal(err)
@@ -326,7 +326,7 @@ func TestRehearse_beforeDowngrades(t *testing.T) {
 				t.Fatal(err)
 			}
 			var out bytes.Buffer
-			r, err := Rehearse(t.Context(), Options{Inventory: inv, Dir: t.TempDir(), Out: &out})
+			r, err := Rehearse(t.Context(), Options{Inventory: inv, Dir: openDir(t), Out: &out})
 			if err == nil {
 				err = Show(&out, r)
 			}

@@ -38,7 +38,7 @@ func concluded(r Rehearsal) Rehearsal {
 		}
 		r.Add(gap)
 	}
-	r.NotChecked = []string{"the disks, networks, private keys and client load of production"}
+	r.NotChecked = append(slices.Clone(r.Untried), "the disks, networks, private keys and client load of production")
 	if r.Log == nil {
 		r.NotChecked = append(r.NotChecked, "how the target applies the members' Raft log")
 	}
@@ -75,6 +75,9 @@ func Show(w io.Writer, r Rehearsal) error {
 	cannot := cannotShow
 	if r.Log != nil {
 		cannot = fmt.Sprintf(cannotShowLog, describe(*r.Log))
+	}
+	if len(r.Untried) > 0 {
+		cannot = "  Not tried: " + strings.Join(r.Untried, "; ") + ".\n" + cannot
 	}
 	fmt.Fprintf(&b, "\nnot covered by this rehearsal\n%s\n\n", cannot)
 	told := slices.DeleteFunc(slices.Clone(r.Remarks), func(m plan.Remark) bool { return m.Severity == finding.Info })

@@ -69,6 +69,7 @@ func (m Member) peer() string   { return "https://" + m.addr.peer() }
 // scratch is a cluster of this machine's that has the real one's data.
 type scratch struct {
 	dir     string
+	account account
 	cluster string // its --initial-cluster
 	members []Member
 	inv     *inventory.Inventory
@@ -113,7 +114,7 @@ func withArchHere(env []string, member map[string]string) []string {
 // makeScratch has every member's directory filled and writes the inventory of the copy.
 // Nothing runs yet.
 func (r *rehearsal) makeScratch(members []Member, t *sealed, fill func(*scratch) error) (*scratch, error) {
-	s := &scratch{dir: r.dir, members: members, loading: loadTime(r.m.Size, len(members))}
+	s := &scratch{dir: r.dir, account: r.account, members: members, loading: loadTime(r.m.Size, len(members))}
 	if err := roomFor(s.dir, Space(r.m.Size, len(members))); err != nil {
 		return nil, err
 	}
@@ -134,7 +135,10 @@ func (r *rehearsal) makeScratch(members []Member, t *sealed, fill func(*scratch)
 	if err := s.inventory(r, certificates); err != nil {
 		return nil, err
 	}
-	return s, fill(s)
+	if err := fill(s); err != nil {
+		return nil, err
+	}
+	return s, s.admit()
 }
 
 // token is of its own: no copy can ever join the real cluster.
@@ -362,8 +366,25 @@ func (s *scratch) close() error {
 // removeDatabases frees their space in steps, because a real member may sync to the same disk.
 func (s *scratch) removeDatabases() {
 	for _, m := range s.members {
-		_ = pace.Remove(vfs.OS, filepath.Join(s.dataDir(m), "member", "snap", "db")) // the guard removes what is left
+		_ = removeDatabase(s.dataDir(m)) // the guard removes what is left
 	}
+}
+
+// removeDatabase first takes the file out of the account's reach, whose program may have put links on its path.
+func removeDatabase(dataDir string) error {
+	root, err := os.OpenRoot(filepath.Dir(dataDir))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = root.Close() }()
+	name := filepath.Base(dataDir)
+	if err := root.Rename(name+"/member/snap/db", name+".db"); err != nil {
+		return err
+	}
+	if info, err := root.Lstat(name + ".db"); err != nil || !info.Mode().IsRegular() {
+		return err
+	}
+	return pace.Remove(vfs.OS, dataDir+".db")
 }
 
 // stopCopy stops a copy or a learner, and kills one that does not end in time: its process is our own, by the

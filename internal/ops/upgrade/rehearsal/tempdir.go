@@ -3,16 +3,55 @@ package rehearsal
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 
 	"golang.org/x/sys/unix"
 
 	"theseus/internal/base/platform"
+	"theseus/internal/etcd/facts"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/output/human"
 )
 
 // Space returns the free space that a copy of a cluster needs, in bytes.
 func Space(dbBytes int64, members int) int64 { return int64(members) * 2 * (dbBytes + scratchLog) }
+
+// spaceFor is [Space] for copies of these members.
+func spaceFor(members []facts.Member, copies int) int64 {
+	var size int64
+	for _, m := range members {
+		size = max(size, m.DBSize)
+	}
+	return Space(size, copies)
+}
+
+// TempDir returns the directory for a copy of these members. That is the system's temporary one, unless root has it to
+// itself and a public one will do: the copies do not run as root.
+func TempDir(members []facts.Member) string {
+	own := os.TempDir()
+	if os.Geteuid() != 0 || isOpen(own) {
+		return own
+	}
+	for _, dir := range []string{"/tmp", "/var/tmp"} {
+		if isOpen(dir) && !isNoexec(dir) && roomFor(dir, spaceFor(members, len(members))) == nil {
+			return dir
+		}
+	}
+	return own
+}
+
+// isOpen reports whether the modes on the way to dir let every user pass. A missing one is reported when it is used.
+func isOpen(dir string) bool {
+	dir, _ = filepath.Abs(dir)
+	dir, err := filepath.EvalSymlinks(dir)
+	for ; err == nil && dir != "/"; dir = filepath.Dir(dir) {
+		if info, err := os.Stat(dir); err == nil && info.Mode()&0o001 == 0 {
+			return false
+		}
+	}
+	return true
+}
 
 // Obstacle returns what is known in advance to skip a rehearsal in dir, or nil. fetches says that a program
 // would be copied there from a host or an image.
