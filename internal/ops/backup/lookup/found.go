@@ -1,6 +1,7 @@
 package lookup
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
@@ -63,6 +64,31 @@ func (f *Found) Earlier() []Key {
 	missing := lists.Filter(f.Keys, func(k Key) bool { return k.DeletedAt < f.Deletion.First && !k.Back })
 	first := SpanOf(lists.Filter(missing, func(k Key) bool { return k.Lease == 0 })).First
 	return lists.Filter(missing, func(k Key) bool { return first > 0 && k.DeletedAt >= first })
+}
+
+// covers reports whether the selected deletion is one request that was larger than each earlier one, and for a directory
+// that includes their keys. It would have removed those too, so they were no earlier steps of a loop or a batch job.
+func (f *Found) covers() bool {
+	selected := f.Selected()
+	if len(selected) == 0 || f.Deletion.First != f.Deletion.Last || f.Deletion.Last > f.At.Revision {
+		return false
+	}
+	dir := selected[0].Key
+	for _, k := range selected {
+		for !bytes.HasPrefix(k.Key, dir) {
+			dir = dir[:len(dir)-1]
+		}
+	}
+	dir = dir[:bytes.LastIndexByte(dir, '/')+1]
+	sizes := map[int64]int{}
+	for _, k := range f.Keys {
+		for _, d := range k.deletions() {
+			sizes[d.DeletedAt]++
+		}
+	}
+	return !slices.ContainsFunc(f.Earlier(), func(k Key) bool {
+		return k.Lease == 0 && (sizes[k.DeletedAt] >= len(selected) || !bytes.HasPrefix(k.Key, dir))
+	})
 }
 
 // PassedOver selects the keys with leases that were deleted after the selected ones, if any. They look like routine

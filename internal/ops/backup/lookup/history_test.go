@@ -68,6 +68,31 @@ func TestLastDeletion(t *testing.T) {
 	}
 }
 
+func TestEarlierDeletionsWithoutTimes(t *testing.T) {
+	for name, c := range map[string]struct {
+		script  string
+		dirs    map[byte]string // below /app/
+		related bool
+	}{
+		"routine ones before a range": {script: "+abcde -a + -b -cde"},
+		"a smaller range before":      {script: "+abcde -ab -cde", dirs: map[byte]string{'a': "old/", 'b': "old/"}},
+		"leases that ended":           {script: "+abc ~klm -a -klm -bc"},
+		"a loop between writes":       {script: "+abc -a + -b + -c", related: true},
+		"a loop with a pause":         {script: "+abcd -a + -b -c -d", related: true},
+		"batches":                     {script: "+abcde -abc -de", related: true},
+		"a second accident":           {script: "+ab -ab +ac -ac", related: true},
+		"one directory after another": {script: "+abc -a -bc", dirs: map[byte]string{'b': "y/", 'c': "y/"}, related: true},
+	} {
+		found := play(t, c.script, 0).lastDeletion(nil, permanent)
+		for _, k := range found.Keys {
+			k.Key = append([]byte("/app/"+c.dirs[k.Key[0]]), k.Key...)
+		}
+		if got := new(Finder).Recent(t.Context(), &found); got != c.related || len(found.Earlier()) == 0 {
+			t.Errorf("%s: %d earlier keys; related: %t", name, len(found.Earlier()), got)
+		}
+	}
+}
+
 func TestLeasedKeysLostAfterASnapshotAreNotPassedOverSilently(t *testing.T) {
 	found := play(t, "+a -a ~lm", 0).lastDeletion(map[string]int64{}, permanent)
 	if later, routine := found.PassedOver(); routine || names(later.Selected()) != "lm" {

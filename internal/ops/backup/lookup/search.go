@@ -157,7 +157,7 @@ func (f *Finder) Before(ctx context.Context, found *Found) backup.Reached {
 const recentDeletion = time.Hour
 
 // Recent reports whether earlier deletions may belong to the selected one. They do not if a full backup or
-// snapshot lies in between, or if the archive shows that they were long before it. Other sources have no times.
+// snapshot lies in between, or if the archive shows that they were long before it. Without times, see [Found.covers].
 func (f *Finder) Recent(ctx context.Context, found *Found) bool {
 	earlier := found.Earlier()
 	backupBetween := found.Deletion.First > found.At.Revision && found.At.Changes == 0
@@ -165,11 +165,14 @@ func (f *Finder) Recent(ctx context.Context, found *Found) bool {
 		return false
 	}
 	if f.archive == nil {
-		return true
+		return !found.covers()
 	}
 	then, errThen := f.archive.Reach(ctx, backup.Point{Revision: SpanOf(earlier).Last})
 	now, errNow := f.archive.Reach(ctx, backup.Point{Revision: found.Deletion.First})
-	if errThen != nil || errNow != nil || then.Seen.IsZero() || now.Seen.Sub(then.Seen) < recentDeletion {
+	if errThen != nil || errNow != nil || then.Seen.IsZero() {
+		return !found.covers()
+	}
+	if now.Seen.Sub(then.Seen) < recentDeletion {
 		return true
 	}
 	// The later one may have been made earlier than it was seen, while the backup was not following the cluster.

@@ -101,29 +101,10 @@ func (c *call) findKeys(ctx context.Context, f *lookup.Finder, keys replay.Keys)
 		return f.LastValue(ctx, true)
 	}
 	since, err := f.FirstRevision(ctx, c.since)
-	if err == nil {
-		found, err = f.Deleted(ctx, since)
-	}
-	if err != nil && keys.Exact { // earlier releases accept any --since beside a KEY
-		return c.onlyDeletion(ctx, f, err)
-	}
-	return found, err
-}
-
-// onlyDeletion returns a key's last value in place of the one that --since could not select, unless the key was
-// deleted more than once: that value may then be a placeholder.
-func (c *call) onlyDeletion(ctx context.Context, f *lookup.Finder, unusable error) (lookup.Found, error) {
-	found, err := f.LastValue(ctx, true)
 	if err != nil {
 		return found, err
 	}
-	if k := found.Keys[0]; len(k.Others) > 0 && !c.since.Time.IsZero() {
-		return found, fmt.Errorf("%s was deleted more than once, and --since cannot select a deletion: %w; "+
-			"--since rev:%d selects the first that is known, and --since rev:%d the last",
-			human.Key(k.Key), unusable, k.Others[0].DeletedAt, k.DeletedAt)
-	}
-	_, _ = fmt.Fprintf(c.stderr, "warning: using the key's last value instead of --since: %v\n", unusable)
-	return found, nil
+	return f.Deleted(ctx, since)
 }
 
 // loadSaved applies the command line to a file of saved keys. It accepts the line that saved them.
