@@ -24,9 +24,12 @@ func image(ctx context.Context, url, id string) (m manifest.Manifest, path strin
 	return m, path, done, err
 }
 
-// Intact returns a backup whose snapshot still has the bytes that its manifest describes.
+// Intact returns a backup whose snapshot and v2 keys still have the bytes that its manifest describes.
 func Intact(ctx context.Context, url, id string) (manifest.Manifest, error) {
 	m, err := Load(ctx, url, id)
+	if err == nil {
+		_, err = ReadV2(ctx, url, &m)
+	}
 	if err != nil {
 		return m, err
 	}

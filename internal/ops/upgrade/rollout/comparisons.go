@@ -3,7 +3,9 @@ package rollout
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"theseus/internal/etcd/facts"
@@ -28,7 +30,7 @@ type comparisons struct {
 
 	compared  probe.Compared       // a health check reads the members that are missing here
 	restarted map[string]time.Time // by this process
-	backedUp  bool                 // this process has taken a backup, or tried to
+	backedUp  bool                 // this process has taken a backup, or found the last one intact
 }
 
 func newComparisons(o *RunOptions, show *display.Screen, compared probe.Compared, req *request, l *ledger) *comparisons {
@@ -93,27 +95,43 @@ func (c *comparisons) backUp(ctx context.Context, _ plan.Step) (string, error) {
 	if c.o.Backup == nil {
 		return "", errors.New("cannot take a backup: set backup.archive in the inventory")
 	}
-	c.backedUp = true
 	c.show.Waiting("taking a backup and verifying it with a test restore")
-	return c.o.Backup(ctx)
+	text, err := c.o.Backup(ctx)
+	c.backedUp = err == nil
+	return text, err
 }
 
-// backUpResumed takes a fresh backup if the run's own is from an earlier command. That also compares the members. A
-// failure does not stop the run, which has a verified backup.
-func (c *comparisons) backUpResumed(ctx context.Context) {
-	if c.backedUp || !hasStep(c.ledger.steps, plan.Backup) || c.ledger.p.Back != nil || c.o.Backup == nil {
-		return
+// backUpResumed takes a fresh backup if the run's own is from an earlier command. That also compares the members. If it
+// fails, the run goes on only if its last backup is recent and intact.
+func (c *comparisons) backUpResumed(ctx context.Context) error {
+	if c.backedUp || !hasStep(c.ledger.steps, plan.Backup) || c.ledger.p.Back != nil {
+		return nil
+	}
+	text, err := c.backUp(ctx, plan.Step{})
+	if err == nil {
+		_ = c.ledger.j.Append(record{Kind: recordBackup, Text: text}) // the step's own record reports the error
+		c.show.Note("took a fresh backup: %s", text)
+		return nil
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	id, _, _ := strings.Cut(c.ledger.lastBackup(), ":")
+	text, unusable := recentBackup(ctx, c.o.Inventory, id)
+	if unusable != nil {
+		return fmt.Errorf("the run's earlier backup cannot be used (%s), and a new one has failed: %w", remote.OneLine(unusable), err)
 	}
 	c.backedUp = true
-	c.show.Waiting("taking a fresh backup")
-	text, err := c.o.Backup(ctx)
-	if err != nil {
-		if ctx.Err() == nil {
-			c.show.Note("warning: no fresh backup was taken, so the newest is from before the first restart: %s",
-				remote.OneLine(err))
+	c.show.Note("warning: no fresh backup was taken (%s); the earlier one is intact: %s", remote.OneLine(err), text)
+	return nil
+}
+
+// lastBackup returns the description of the run's newest backup, or "".
+func (l *ledger) lastBackup() string {
+	for _, rec := range slices.Backward(l.j.Records) {
+		if rec.Kind == recordBackup || (rec.Kind == journal.Done && l.step(rec.Step).Kind == plan.Backup) {
+			return rec.Text
 		}
-		return
 	}
-	_ = c.ledger.j.Append(record{Kind: recordBackup, Text: text}) // the step's own record reports the error
-	c.show.Note("took a fresh backup: %s", text)
+	return ""
 }

@@ -2,8 +2,11 @@ package rollout
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -11,6 +14,7 @@ import (
 
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/run/display"
 	"theseus/internal/ops/run/journal"
@@ -108,27 +112,35 @@ func TestNewestBackupThatTheOldReleaseOpensIsRestored(t *testing.T) {
 	}
 }
 
-func TestOnlyAResumedRunTakesAFreshBackup(t *testing.T) {
+func TestAResumedRunGoesOnOnlyWithABackup(t *testing.T) {
+	full := errors.New("disk full")
 	for name, c := range map[string]struct {
 		ownBackup     bool
 		failure       error
+		age           time.Duration // of the earlier backup
+		snapshot      string        // what the archive has of it
 		wantRecords   int
 		wantOnDisplay string
+		stops         bool
 	}{
-		"a new run":       {ownBackup: true},
-		"a resumed run":   {wantRecords: 1, wantOnDisplay: "took a fresh backup: second"},
-		"a failed backup": {failure: errors.New("disk full"), wantOnDisplay: "warning: no fresh backup was taken"},
+		"a new run":             {ownBackup: true},
+		"a resumed run":         {wantRecords: 1, wantOnDisplay: "took a fresh backup: second"},
+		"the earlier is intact": {failure: full, snapshot: "intact", wantOnDisplay: "warning: no fresh backup was taken"},
+		"the earlier is gone":   {failure: full, stops: true},
+		"the earlier is broken": {failure: full, snapshot: "broken", stops: true},
+		"the earlier is old":    {failure: full, snapshot: "intact", age: 2 * maxAge, stops: true},
 	} {
+		inv, first := archiveWith(t, c.snapshot, time.Now().Add(-c.age))
 		j, err := runner.Open[plan.Plan, plan.Step](vfs.OS, t.TempDir(), "", false)
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(j.Close)
-		if err := j.Begin(plan.Plan{}, nil); err != nil {
+		if err := errors.Join(j.Begin(plan.Plan{}, nil), j.Append(record{Kind: journal.Done, Step: "1", Text: first + ": revision 5"})); err != nil {
 			t.Fatal(err)
 		}
 		taken := 0
-		o := &RunOptions{Backup: func(context.Context) (string, error) {
+		o := &RunOptions{Inventory: inv, Backup: func(context.Context) (string, error) {
 			taken++
 			return "second: revision 9", c.failure
 		}}
@@ -140,12 +152,31 @@ func TestOnlyAResumedRunTakesAFreshBackup(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for range 2 { // at two gates
-			run.backUpResumed(t.Context())
+		if err = run.backUpResumed(t.Context()); err == nil {
+			err = run.backUpResumed(t.Context()) // at the next gate
 		}
-		added := len(j.Records) - 1
-		if taken != 1 || added != c.wantRecords || !strings.Contains(shown.String(), c.wantOnDisplay) {
-			t.Errorf("%s: %d backups and %d records, with the output %q", name, taken, added, shown.String())
+		added := len(j.Records) - 2
+		if errors.Is(err, full) != c.stops || taken != 1 || added != c.wantRecords || !strings.Contains(shown.String(), c.wantOnDisplay) {
+			t.Errorf("%s: %v, %d backups and %d records, with the output %q", name, err, taken, added, shown.String())
 		}
 	}
+}
+
+// archiveWith returns an inventory whose archive has the manifest of a snapshot "intact", and the given file if any.
+func archiveWith(t *testing.T, snapshot string, taken time.Time) (inv *inventory.Inventory, id string) {
+	dir := t.TempDir()
+	inv = &inventory.Inventory{Cluster: "c"}
+	inv.Backup.Archive = "dir:" + dir
+	id = manifest.NewName(inv.Cluster)
+	m := manifest.Manifest{ID: id, Cluster: inv.Cluster, File: id + manifest.SnapshotSuffix, Taken: taken, Revision: 5,
+		Size: int64(len("intact")), SHA256: fmt.Sprintf("%x", sha256.Sum256([]byte("intact")))}
+	data, err := m.Encode()
+	err = errors.Join(err, os.WriteFile(filepath.Join(dir, id+manifest.Suffix), data, 0o600))
+	if snapshot != "" {
+		err = errors.Join(err, os.WriteFile(filepath.Join(dir, m.File), []byte(snapshot), 0o600))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return inv, id
 }

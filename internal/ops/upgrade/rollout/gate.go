@@ -69,8 +69,11 @@ func (g *gatekeeper) gate(ctx context.Context, s plan.Step) (string, error) {
 		}
 		canary = ", canary passed"
 	}
-	if !excuse(s.Member) { // a member that is down does not wait for a backup
-		g.comparisons.backUpResumed(ctx)
+	recovered := g.ledger.p.Broken[s.Member] && facts.Fine(facts.Named(views, s.Member)) && !g.ending(s.Member)
+	if !excuse(s.Member) || recovered { // a member that is down does not wait for a backup
+		if err := g.comparisons.backUpResumed(ctx); err != nil {
+			return "", err
+		}
 	}
 	g.comparisons.beforeGate(s)
 	same, err := g.check.VerifyData(ctx, views, excuse)
@@ -86,6 +89,11 @@ func (g *gatekeeper) gate(ctx context.Context, s plan.Step) (string, error) {
 	return text + ", " + same + canary + v2 + log, err
 }
 
+// ending reports whether an earlier command has begun to stop a member, and has not brought it back.
+func (g *gatekeeper) ending(name string) bool {
+	return slices.ContainsFunc(g.ledger.midway(g.ledger.steps), func(s plan.Step) bool { return s.Member == name })
+}
+
 // excused are the members that a gate does not ask to be well: the next one if it is down, is ending or
 // goes back, and those that were broken when the run began and whose turn is yet to come. If a member
 // goes back for not being well, so are the others that are not well either and will follow it.
@@ -96,8 +104,7 @@ func (g *gatekeeper) excused(ctx context.Context, s plan.Step) func(string) bool
 			delete(excused, t.Member)
 		}
 	}
-	ending := slices.ContainsFunc(g.ledger.midway(g.ledger.steps), func(t plan.Step) bool { return t.Member == s.Member })
-	if g.ledger.p.Back != nil || ending || g.fleet.isDown(ctx, s.Member) {
+	if g.ledger.p.Back != nil || g.ending(s.Member) || g.fleet.isDown(ctx, s.Member) {
 		excused[s.Member] = true
 	}
 	views := g.check.Observe(ctx)

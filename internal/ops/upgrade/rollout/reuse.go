@@ -19,11 +19,22 @@ type BackupStep = func(ctx context.Context) (string, error)
 // intact in the archive, the step calls take.
 func ReuseBackup(inv *inventory.Inventory, id string, take BackupStep) BackupStep {
 	return func(ctx context.Context) (string, error) {
-		m, err := backup.Intact(ctx, inv.ArchiveURL(), id)
-		age := time.Since(m.Taken)
-		if err != nil || age > maxAge {
-			return take(ctx)
+		if text, err := recentBackup(ctx, inv, id); err == nil {
+			return text, nil
 		}
-		return fmt.Sprintf("%s; taken %s ago", m.String(), age.Round(time.Second)), nil
+		return take(ctx)
 	}
+}
+
+// recentBackup describes a backup as a [BackupStep] does, or says why it cannot stand for a new one.
+func recentBackup(ctx context.Context, inv *inventory.Inventory, id string) (string, error) {
+	m, err := backup.Intact(ctx, inv.ArchiveURL(), id)
+	if err != nil {
+		return "", err
+	}
+	age := time.Since(m.Taken).Round(time.Second)
+	if age > maxAge {
+		return "", fmt.Errorf("%s was taken %s ago", id, age)
+	}
+	return fmt.Sprintf("%s; taken %s ago", m.String(), age), nil
 }

@@ -151,7 +151,7 @@ func (a *actor) finishHosts(ctx context.Context, s plan.Step) (string, error) {
 	if len(kept) > 0 {
 		return "removed the saved definitions, except of " + strings.Join(kept, ", ") + " (not known to be running)", nil
 	}
-	if !hasStep(a.ledger.steps, plan.Backup) {
+	if !a.gatekeeper.comparisons.backedUp { // this command has not seen it
 		return "removed the saved definitions", nil
 	}
 	return "removed the saved definitions; the backup remains", nil

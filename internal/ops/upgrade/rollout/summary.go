@@ -109,7 +109,7 @@ func (su *summarizer) finish(err error) Summary {
 	s := Summary{Cluster: su.ledger.plan.Cluster, From: su.ledger.plan.From, To: su.ledger.plan.To, Then: su.ledger.plan.Then,
 		Result: "stopped", Parts: 1,
 		Ended: time.Now().UTC().Truncate(time.Millisecond), Wall: time.Since(su.began).Round(time.Millisecond).Seconds(),
-		Clients: su.monitor.canary.result(), Backup: su.takenBackup()}
+		Clients: su.monitor.canary.result(), Backup: su.ledger.lastBackup()}
 	s.Report = su.promise.outcomeOf(s.Clients)
 	var stop *runner.Stop
 	switch {
@@ -172,17 +172,6 @@ func (su *summarizer) measuredFrom(first int, s Summary, views []view) Summary {
 		s.Members[i].Version = facts.Program(v)
 	}
 	return s
-}
-
-// takenBackup returns the result of the run's backup step, or "".
-func (su *summarizer) takenBackup() string {
-	steps := ByID(su.ledger.steps, nil)
-	for _, rec := range slices.Backward(su.ledger.j.Records) {
-		if rec.Kind == journal.Done && steps[rec.Step].Kind == plan.Backup {
-			return rec.Text
-		}
-	}
-	return ""
 }
 
 // ByID are the steps of a plan and of the ways back in a journal, by their IDs.
