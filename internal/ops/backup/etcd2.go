@@ -43,5 +43,6 @@ func (t *taking) witnessEtcd2() error {
 		}
 		t.m.Witnesses = append(t.m.Witnesses, w)
 	}
+	t.recordUnnamed()
 	return nil
 }

@@ -15,7 +15,7 @@ import (
 // TakeGaps returns why the result of [Take] is not complete: what the backup lacks, and what keeps it from
 // continuing the archive's history.
 func TakeGaps(m *manifest.Manifest, accepted manifest.Accepted) []outcome.Gap {
-	gaps := manifest.Gaps(m, accepted)
+	gaps := manifest.NewGaps(m, accepted)
 	switch {
 	case m.Separate:
 		gaps = append(gaps, outcome.Missing(

@@ -30,7 +30,7 @@ func (t *taking) readKeys(ctx context.Context, s *scratch.Store) error {
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case errors.Is(err, ErrDiffers):
+		case errors.Is(err, ErrDiffers) && !t.tolerates(w.Endpoint):
 			return err
 		case err != nil:
 			w.Err = oneLine(err)

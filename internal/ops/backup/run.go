@@ -43,6 +43,8 @@ type RunOptions struct {
 	// Anonymous is Connect without a login, and must not wait for the connection. If it is set, Run falls
 	// back on the addresses in the member list when no endpoint works.
 	Anonymous Connect
+	// Known is as in Options.
+	Known []string
 	// Reload, if set, is called every second. It returns new settings, or nil if they have not changed.
 	Reload func() (*sources.Access, error)
 	// Health, if set, is kept up to date.
@@ -123,7 +125,7 @@ func Run(ctx context.Context, o RunOptions) error {
 	r.auth = changefeed.AuthWatcher{
 		Route: &r.route, Health: o.Health, Lag: o.Lag, Pause: beat(o.Lag), Tell: o.Tell, Download: download,
 	}
-	r.route.Update(sources.Access{Endpoints: o.Endpoints, Connect: o.Connect, Anonymous: o.Anonymous, V2: o.V2})
+	r.route.Update(sources.Access{Endpoints: o.Endpoints, Connect: o.Connect, Anonymous: o.Anonymous, Known: o.Known, V2: o.V2})
 	ctx, cancel := context.WithCancel(ctx)
 	var fulls sync.WaitGroup
 	defer r.w.observer.Close()
@@ -375,7 +377,7 @@ func (r *runner) fulls(ctx context.Context) {
 
 // gapsOf returns what a full backup lacks. A break in the history has its own report, which ends when it is accepted.
 func (r *runner) gapsOf(m *manifest.Manifest) []outcome.Gap {
-	return manifest.Gaps(m, manifest.Accepted{NoV2: r.o.NoV2, Break: true})
+	return manifest.NewGaps(m, manifest.Accepted{NoV2: r.o.NoV2, Break: true})
 }
 
 // reportIncomplete tells what a new full backup lacks. The run goes on, because the rest is worth having.
@@ -395,7 +397,7 @@ func (r *runner) full(ctx context.Context, n int, log string, cluster manifest.I
 	n %= len(a.Endpoints)
 	o := Options{Archive: r.o.Archive, Cluster: r.o.Cluster,
 		Witnesses: slices.Concat(a.Endpoints[n:], a.Endpoints[:n]),
-		Connect:   a.Connect, Tool: r.o.Tool, Log: log, logCluster: cluster, V2: a.V2, NoV2: r.o.NoV2,
+		Connect:   a.Connect, Anonymous: a.Anonymous, Known: a.Known, Tool: r.o.Tool, Log: log, logCluster: cluster, V2: a.V2, NoV2: r.o.NoV2,
 		RequireQuorum: true, RequireOwner: log != ""}
 	o.ReplaceCluster = log != "" && r.auth.Full.Load() == nil // the cluster was admitted when its log began
 	return TakeFromBest(ctx, o, func(_ context.Context, e string) (*clientv3.Client, error) { return a.Connect(e) })

@@ -57,6 +57,8 @@ type Options struct {
 	Endpoint  string            // of that member
 	Witnesses []string          // endpoints of all members, which are asked for their hash; default: Endpoint
 	Connect   Connect           // makes a client of a witness that cannot be asked for a hash: an old or a large etcd
+	Anonymous Connect           // as in RunOptions; if it is set, voters that Witnesses lack are asked too
+	Known     []string          // endpoints that may lead to those, beside their advertised ones
 	Tool      string            // the program's version, for the manifest
 	Progress  func(Progress)    // called now and then, from the goroutine of Take; may be nil
 	FS        vfs.FS            // nil: vfs.OS
@@ -142,6 +144,8 @@ type taking struct {
 	hashless   []bool          // by witness: it has no hash to give, so its keys are compared
 	revisions  samedata.Result // of the witnesses
 	listed     *index.Cluster  // the archive when the backup began; nil: unreadable
+
+	unnamed []manifest.Witness // the voters for which the operator has named no endpoint
 }
 
 // Take makes one backup, proves it, and returns its manifest. A file that could not be
@@ -175,6 +179,7 @@ func Take(ctx context.Context, o Options) (manifest.Manifest, error) {
 	if err := t.confirm(ctx); err != nil {
 		return manifest.Manifest{}, sources.Fault{Err: fmt.Errorf("query %s: %w", o.Endpoint, err)}
 	}
+	t.findUnnamed(ctx)
 	if err := t.compareRevisions(ctx); err != nil {
 		return manifest.Manifest{}, sources.Fault{Err: err}
 	}

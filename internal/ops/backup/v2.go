@@ -53,7 +53,7 @@ func (t *taking) takeV2(ctx context.Context) ([]byte, error) {
 			continue
 		}
 		newer, err := v2tree.Compare(ctx, best.from, tree, other.from)
-		if errors.Is(err, v2tree.ErrDiffers) {
+		if errors.Is(err, v2tree.ErrDiffers) && !t.tolerates(other.from.Name) && !t.tolerates(best.from.Name) {
 			return nil, fmt.Errorf("%w: %w", ErrDiffers, err)
 		}
 		if err == nil { // a member that stopped responding proves nothing

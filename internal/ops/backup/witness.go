@@ -27,6 +27,16 @@ import (
 // compareRevisions rejects a source whose revision shows that its data is not that of most members.
 func (t *taking) compareRevisions(ctx context.Context) error {
 	t.revisions = sources.Compare(ctx, t.o.Source, t.o.Witnesses, t.o.Connect)
+	_, sourceDiffers := t.revisions.Differs(t.o.Endpoint)
+	named := lists.Filter(t.o.Witnesses, func(endpoint string) bool { return t.unnamedAt(endpoint) == nil })
+	for _, endpoint := range t.o.Witnesses {
+		if _, differs := t.revisions.Differs(endpoint); differs || sourceDiffers {
+			t.tolerates(endpoint) // a named member that is outvoted does not fail the backup either
+		}
+	}
+	if sourceDiffers && len(named) < len(t.o.Witnesses) {
+		t.revisions = sources.Compare(ctx, t.o.Source, named, t.o.Connect)
+	}
 	if f, differs := t.revisions.Differs(t.o.Endpoint); differs {
 		return fmt.Errorf("%w: %s: run theseus upgrade check to find the inconsistent member", ErrDiffers, f.Why)
 	}
@@ -44,7 +54,8 @@ func (t *taking) testimony(ctx context.Context, image string) []manifest.Witness
 		wg.Go(func() {
 			all[i] = manifest.Witness{Endpoint: endpoint}
 			if err := t.witness(ctx, &all[i], image); err != nil {
-				all[i] = manifest.Witness{Endpoint: endpoint, Err: oneLine(err)}
+				_, differs := t.revisions.Differs(endpoint)
+				all[i] = manifest.Witness{Endpoint: endpoint, Err: oneLine(err), Differs: differs}
 				t.hashless[i] = errors.Is(err, errTooOld) || errors.Is(err, errKeptHash)
 				if errors.Is(err, rpctypes.ErrCompacted) {
 					compacted.Store(true)
@@ -65,6 +76,9 @@ func (t *taking) testimony(ctx context.Context, image string) []manifest.Witness
 func (t *taking) witness(ctx context.Context, w *manifest.Witness, image string) error {
 	if f, differs := t.revisions.Differs(w.Endpoint); differs {
 		return errors.New("its data differs: " + f.Why)
+	}
+	if found := t.unnamedAt(w.Endpoint); found != nil && found.Differs { // it may never reach the revision
+		return errors.New(found.Err)
 	}
 	member, err := t.status(ctx, w.Endpoint)
 	if err != nil {
@@ -177,13 +191,16 @@ func (t *taking) judge(ctx context.Context, s *scratch.Store) error {
 		if err != nil {
 			return err
 		}
-		if samedata.Hashes(facts.Hash{Hash: h}, facts.Hash{Hash: w.HashKV}) != samedata.Same {
+		if samedata.Hashes(facts.Hash{Hash: h}, facts.Hash{Hash: w.HashKV}) != samedata.Same && !t.tolerates(w.Endpoint) {
 			return fmt.Errorf("%w: the restored snapshot has hash %d at revision %d, but live member %s has %d: first run theseus upgrade check to "+
 				"find the inconsistent member", ErrDiffers, h, t.m.Revision, w.Endpoint, w.HashKV)
 		}
 	}
-	if err := t.readKeys(ctx, s); err != nil || t.m.Proven() > 0 {
+	if err := t.readKeys(ctx, s); err != nil {
 		return err
+	}
+	if t.recordUnnamed(); t.m.Proven() > 0 {
+		return nil
 	}
 	text := strings.Join(lists.Map(t.m.Witnesses, func(w manifest.Witness) string { return w.Endpoint + ": " + w.Err }), "; ")
 	return fmt.Errorf("backup verification failed: no live member reported its state at revision %d (%s): try again", t.m.Revision, text)

@@ -97,7 +97,23 @@ type Witness struct {
 	Compacted int64  `json:"compacted,omitempty"`
 	ByKeys    bool   `json:"byKeys,omitempty"` // no hash: all its keys at Revision were read, and are equal
 	Err       string `json:"err,omitempty"`
+	Differs   bool   `json:"differs,omitempty"` // it contradicts the backup; Err is set too
+	Name      string `json:"name,omitempty"`    // only of a member that was found in the member list
 }
+
+func (w Witness) label() string {
+	if w.Name == "" || w.Endpoint == "" {
+		return w.Name + w.Endpoint
+	}
+	return w.Name + " at " + w.Endpoint
+}
+
+func (m *Manifest) opponents() []Witness {
+	return lists.Filter(m.Witnesses, func(w Witness) bool { return w.Differs })
+}
+
+// Disputed reports whether a member has contradicted the backup, and no majority of the witnesses has confirmed it.
+func (m *Manifest) Disputed() bool { return len(m.opponents()) > 0 && 2*m.Proven() <= len(m.Witnesses) }
 
 // Proven says how many live members had the same hash, or the same keys.
 func (m *Manifest) Proven() int {
@@ -167,7 +183,7 @@ func (m *Manifest) String() string {
 	}
 	for _, w := range m.Witnesses {
 		if w.Err != "" {
-			text += fmt.Sprintf("; warning: not confirmed by %s (%s)", w.Endpoint, w.Err)
+			text += fmt.Sprintf("; warning: not confirmed by %s (%s)", w.label(), w.Err)
 		}
 	}
 	return text

@@ -93,7 +93,7 @@ func (k Keep) choose(now time.Time, h History) reasons {
 		kept.add(h.Backups[n-1].ID, keptNewest)
 	}
 	for _, m := range slices.Backward(confirmed) {
-		if m.Proven() > 0 {
+		if m.Proven() > 0 && !m.Disputed() {
 			kept.add(m.ID, keptVerified)
 			break
 		}

@@ -69,6 +69,16 @@ func (s *Etcd2) Status(ctx context.Context, endpoint string) (*clientv3.StatusRe
 	return &clientv3.StatusResponse{Header: &pb.ResponseHeader{ClusterId: st.ClusterID, MemberId: st.ID}, RaftTerm: st.Term, Version: s.versions.Server}, nil
 }
 
+// Identify is an [Identify] for members without gRPC.
+func (s *Etcd2) Identify(ctx context.Context, endpoint string) (*pb.ResponseHeader, error) {
+	anonymous := Etcd2{Client: v2client.Client{HTTP: s.Client.HTTP}}
+	st, err := anonymous.Status(ctx, endpoint)
+	if err != nil {
+		return nil, err
+	}
+	return st.Header, nil
+}
+
 // MemberList implements backup.Source.
 func (s *Etcd2) MemberList(ctx context.Context, _ ...clientv3.OpOption) (*clientv3.MemberListResponse, error) {
 	st, err := s.client(s.Client.Endpoint).Status(ctx)

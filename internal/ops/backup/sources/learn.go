@@ -10,13 +10,13 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/base/lists"
+	"theseus/internal/base/wait"
 	"theseus/internal/etcd/hexid"
 	"theseus/internal/etcd/memberurl"
 	"theseus/internal/ops/client/connect"
@@ -55,36 +55,51 @@ type Dial = func(endpoint string) (*clientv3.Client, error)
 // Serving returns the endpoints at which a member of the cluster responds and has a leader.
 // dial must neither log in nor wait for a connection.
 func Serving(ctx context.Context, dial Dial, endpoints []string, cluster hexid.ID) []string {
+	ids := ByWatch(dial).members(ctx, endpoints, cluster)
+	return lists.Filter(endpoints, func(endpoint string) bool { _, found := ids[endpoint]; return found })
+}
+
+// Identify returns the header of a response from an endpoint.
+type Identify func(ctx context.Context, endpoint string) (*pb.ResponseHeader, error)
+
+// members returns the IDs of the cluster's members that respond, by their endpoints.
+func (ask Identify) members(ctx context.Context, endpoints []string, cluster hexid.ID) map[string]hexid.ID {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	found := make([]string, len(endpoints))
-	var probes sync.WaitGroup
-	for i, endpoint := range endpoints {
-		probes.Go(func() {
-			if id, err := identify(ctx, dial, endpoint); err == nil && id == cluster {
-				found[i] = endpoint
-			}
-		})
+	ids := map[string]hexid.ID{}
+	for i, header := range wait.Collect(endpoints, func(endpoint string) *pb.ResponseHeader {
+		header, _ := ask(ctx, endpoint) // nil after an error
+		return header
+	}) {
+		if header != nil && hexid.ID(header.ClusterId) == cluster {
+			ids[endpoints[i]] = hexid.ID(header.MemberId)
+		}
 	}
-	probes.Wait()
-	return lists.Filter(found, func(endpoint string) bool { return endpoint != "" })
+	return ids
+}
+
+// ByWatch identifies members that have a leader, without a login.
+func ByWatch(dial Dial) Identify {
+	return func(ctx context.Context, endpoint string) (*pb.ResponseHeader, error) {
+		return identify(ctx, dial, endpoint)
+	}
 }
 
 // identify opens a watch, whose response has the cluster's ID even if it refuses an anonymous client.
-func identify(ctx context.Context, dial Dial, endpoint string) (hexid.ID, error) {
+func identify(ctx context.Context, dial Dial, endpoint string) (*pb.ResponseHeader, error) {
 	cli, err := dial(endpoint)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	defer func() { _ = cli.Close() }()
 	stream, err := pb.NewWatchClient(cli.ActiveConnection()).Watch(clientv3.WithRequireLeader(ctx))
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	create := &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte{0}}}
 	if err := stream.Send(&pb.WatchRequest{RequestUnion: create}); err != nil {
-		return 0, err
+		return nil, err
 	}
 	r, err := stream.Recv()
-	return hexid.ID(r.GetHeader().GetClusterId()), err
+	return r.GetHeader(), err
 }

@@ -15,7 +15,7 @@ import (
 
 // Access is how backup.Run reaches a cluster. The fields are those of RunOptions.
 type Access struct {
-	Endpoints          []string
+	Endpoints, Known   []string
 	Connect, Anonymous Dial
 	V2                 V2Options
 }

@@ -26,15 +26,15 @@ import (
 type takeFlags struct{ allowStale, requireQuorum, replaceCluster bool }
 
 func (c *call) take(ctx context.Context) error {
-	v2, err := c.v2Options()
+	a, err := c.access(ctx)
 	if err != nil {
 		return err
 	}
 	stage := backup.Stage("")
 	m, err := backup.TakeFromBest(c.withProgress(ctx), backup.Options{
-		Archive: c.archive, Cluster: c.cluster, Witnesses: c.conn.Endpoints,
+		Archive: c.archive, Cluster: c.cluster, Witnesses: a.Endpoints, Known: a.Known,
 		RequireQuorum: c.requireQuorum, ReplaceCluster: c.replaceCluster, NoV2: c.noV2,
-		Connect: c.connector(ctx), V2: v2, Tool: backup.Tool(),
+		Connect: a.Connect, Anonymous: a.Anonymous, V2: a.V2, Tool: backup.Tool(),
 		Progress: func(p backup.Progress) {
 			if p.Stage != stage && p.Stage != backup.Kept && c.format == "text" {
 				_, _ = fmt.Fprintf(c.stderr, "%s (%s)\n", p.Stage, human.Bytes(max(p.Done, p.Total)))
@@ -173,6 +173,7 @@ func (c *call) ownGaps(m *manifest.Manifest) []outcome.Gap {
 // show prints a backup, further lines of text and the outcome, and ends the command.
 func (c *call) show(m *manifest.Manifest, more string, gaps []outcome.Gap) (err error) {
 	report := outcome.Of(c.aimed(m, gaps)...)
+	report.NotChecked = manifest.NotChecked(m)
 	if c.format == "json" {
 		err = encode(c.stdout, struct {
 			*manifest.Manifest

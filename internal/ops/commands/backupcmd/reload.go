@@ -13,15 +13,19 @@ import (
 	"theseus/internal/ops/client/connect"
 )
 
-// access returns the connection settings for backup.Run.
+// access returns the connection settings for backup.Take and backup.Run.
 func (c *call) access(ctx context.Context) (*sources.Access, error) {
 	anonymous := c.conn.Options
 	anonymous.Login = connect.Login{}
 	v2, err := c.v2Options()
-	return &sources.Access{
+	a := &sources.Access{
 		Endpoints: c.conn.Endpoints, Connect: c.connector(ctx), V2: v2,
 		Anonymous: func(endpoint string) (*clientv3.Client, error) { return anonymous.Client(endpoint) },
-	}, err
+	}
+	if inv := c.conn.Inventory; inv != nil { // --endpoints may have chosen among its members
+		a.Known = inv.Endpoints()
+	}
+	return a, err
 }
 
 // reloader returns RunOptions.Reload, or nil if a setting came from a pipe, which can be read only once.

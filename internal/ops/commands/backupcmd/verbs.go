@@ -74,7 +74,7 @@ func (c *call) keepRunning(ctx context.Context) error {
 	}
 	err = backup.Run(ctx, backup.RunOptions{
 		Archive: c.archive, Cluster: cmp.Or(c.cluster, "etcd"),
-		Endpoints: a.Endpoints, Connect: a.Connect, Anonymous: a.Anonymous, V2: a.V2, Reload: reload,
+		Endpoints: a.Endpoints, Connect: a.Connect, Anonymous: a.Anonymous, Known: a.Known, V2: a.V2, Reload: reload,
 		FullEvery: c.fullEvery, Lag: c.lag, Care: c.care, Health: health, Tool: backup.Tool(), FirstWrite: claim,
 		NoV2: c.noV2, Tell: c.tell,
 	})
