@@ -50,6 +50,12 @@ const Other Cause = "other"
 // Denied reports whether the member understood the request and refused it because of the login.
 func (c Cause) Denied() bool { return c == LoginRequired || c == LoginRejected }
 
+// Barred reports whether the member runs, and this client's login or TLS settings keep it from being asked. That says
+// nothing about its quorum, and no wait changes it.
+func (c Cause) Barred() bool {
+	return c.Denied() || c == LoginWithheld || c == BadCertificate || c == ClientCertExpired || c == TLSMismatch
+}
+
 // Unknown reports whether the failure leaves the member's state unknown: it may be serving other clients.
 func (c Cause) Unknown() bool {
 	return c == ForwardBroken || c == LookupFailed || c == ProxyFailed || c == LoginSlow

@@ -110,6 +110,8 @@ func (m Member) Runs() string {
 // Trouble says why a member is not healthy by its own account, or returns "".
 func Trouble(v Member) string {
 	switch {
+	case v.Err != "" && v.Cause.Denied():
+		return v.Name + " cannot be asked without a valid --user and --password-file (" + v.Err + ")"
 	case v.Err != "":
 		return v.Name + " does not answer (" + v.Err + ")"
 	case v.Leader == 0:

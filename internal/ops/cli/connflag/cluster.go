@@ -47,7 +47,8 @@ func (f *Flags) Resolve() (c Cluster, err error) {
 		}
 	}
 	if c.Inventory != nil {
-		return c, f.applyCredentials(&c.Options, noVariables)
+		err = f.overrideCluster(&c)
+		return c, err
 	}
 	c.Logins = new(connect.Logins)
 	source, variables, endpoints := "--"+Endpoints, os.Getenv, f.endpoints()
@@ -79,7 +80,7 @@ func (f *Flags) Resolve() (c Cluster, err error) {
 }
 
 // Reload returns a result of Resolve with its inventory read again, and without the delay that follows a
-// rejected login. It never prompts.
+// rejected login.
 func (f *Flags) Reload(old Cluster) (Cluster, error) {
 	if old.Inventory == nil || old.Found != nil {
 		old.Logins = new(connect.Logins)
@@ -92,10 +93,8 @@ func (f *Flags) Reload(old Cluster) (Cluster, error) {
 	if now, was := c.Inventory.Cluster, old.Inventory.Cluster; now != was {
 		return c, fmt.Errorf("%s now describes cluster %s instead of %s: restart to use it", c.File, now, was)
 	}
-	if slices.ContainsFunc([]string{User, Password, PasswordFile}, f.set.Changed) {
-		c.Login = old.Login
-	}
-	return c, f.applyTLS(&c.Options, noVariables)
+	err = f.overrideCluster(&c)
+	return c, err
 }
 
 // InventoryCluster is [Select] for these flags. It applies no TLS or login flag.
@@ -131,12 +130,11 @@ func (f *Flags) LoadInventory() (inv *inventory.Inventory, path string, err erro
 	if inv, err = inventory.LoadIn(inventory.WorldOf(f.cmd.Context()), path); err != nil {
 		return nil, "", suggestCreated(path, err)
 	}
-	o := inv.Connection()
-	if err := f.applyCredentials(&o, noVariables); err != nil {
+	if err := f.Override(inv); errors.Is(err, errPasswordRemoved) {
+		return nil, "", err
+	} else if err != nil {
 		return nil, "", command.Usagef("%v", err)
 	}
-	inv.SetTLS(o.TLS)
-	inv.SetLogin(o.Login)
 	inventory.AwaitForwards(inv) // now, while Ctrl-C still ends the process
 	return inv, path, nil
 }

@@ -27,11 +27,20 @@ target: {version: 3.6.0}
 
 const other = `{cluster: other, members: [{name: c, endpoint: "http://c:1"}]}`
 
+const lax = `{cluster: lax, members: [{name: c, endpoint: "https://c:1"}], tls: {insecureSkipVerify: true}}`
+
+// upgraded names the secrets that the end of an upgrade has removed.
+const upgraded = `cluster: c
+members: [{name: c, endpoint: "https://c:1", host: {kind: systemd, unit: etcd, ssh: root@c, sshKey: /old}}]
+tls: {cert: /secrets-c/client.crt, key: /secrets-c/upgrade-client.key}
+auth: {user: root, passwordFile: /secrets-c/upgrade-password}
+`
+
 // parseLine parses a line of variables and flags, in a directory with the inventories above.
 func parseLine(t *testing.T, line string, add func(*cobra.Command) *Flags) (*Flags, *cobra.Command) {
 	t.Helper()
 	t.Chdir(t.TempDir())
-	for name, text := range map[string]string{"prod": prod, "other": other} {
+	for name, text := range map[string]string{"prod": prod, "other": other, "lax": lax, "upgraded": upgraded} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -118,6 +127,8 @@ func TestResolve_cluster(t *testing.T) {
 		{foreign + "$ENDPOINTS=x:1 -f other", "http://c:1"},
 		{foreign + "INV=other", "http://c:1"},
 		{"-f prod --cacert mine", prodURLs + " mine /prod-cert /prod-key root(/prod-password)"},
+		{"-f lax", "https://c:1 unverified"},
+		{"-f lax --cacert mine", "https://c:1 mine"},
 		{"-f prod --endpoints b:1", "https://b:1" + prodTLS + " root(/prod-password)"},
 		{"INV=prod $ENDPOINTS=https://a:1", "https://a:1" + prodTLS + " root(/prod-password)"},
 		{"INV=prod --endpoints x:1", "http://x:1"},
@@ -150,8 +161,26 @@ func TestResolve_login(t *testing.T) {
 		{"-f prod --user root", prodAll},
 		{"-f prod --password p", prodURLs + prodTLS + " root(p)"},
 		{"-f prod --user u:p", prodURLs + prodTLS + " u(p)"},
+		{"-f upgraded --cert cert --key key --password-file file", "https://c:1 cert key root(file)"},
+		{"-f upgraded --cert cert --key key", "error: the password of root is kept only during an upgrade: add --password-file"},
 		{"$PASSWORD=p -f prod --user u", "error: --user u has no password"},
 	})
+}
+
+func TestFlagsOverrideTheInventoryItself(t *testing.T) {
+	f, _ := parseLine(t, "-f upgraded --cacert ca --cert cert --key key --user u:p --ssh-key /new", func(cmd *cobra.Command) *Flags {
+		f := Add(cmd)
+		f.DeclareSSH()
+		return f
+	})
+	c, err := f.Resolve()
+	if err == nil {
+		c, err = f.Reload(c)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	check(t, describe(c.Inventory.Connection(), nil)+" "+c.Inventory.Members[0].Host.SSHKey, "https://c:1 ca cert key u(p) /new")
 }
 
 func TestResolve_anonymous(t *testing.T) {

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"theseus/internal/ops/client/connect"
-	"theseus/internal/ops/inventory"
 )
 
 // Credentials are the names of the TLS and login flags.
@@ -37,7 +36,13 @@ func (f *Flags) applyCredentials(o *connect.Options, getenv func(string) string)
 	if f.Anonymous {
 		o.Login, getenv = connect.Login{}, noVariables
 	}
-	o.Login, err = f.login(o.Login, getenv)
+	if f.typed.User != "" {
+		o.Login = f.typed
+		return nil
+	}
+	if o.Login, err = f.login(o.Login, getenv); err == nil && o.Login.Password != "" {
+		f.typed = o.Login
+	}
 	return err
 }
 
@@ -52,6 +57,9 @@ func (f *Flags) applyTLS(o *connect.Options, getenv func(string) string) error {
 		return otherwise
 	}
 	t := &o.TLS
+	if ca, _ := f.given(CACert); ca != "" { // it asks for verification
+		t.InsecureSkipVerify = false
+	}
 	t.TrustedCAFile = value(CACert, t.TrustedCAFile)
 	t.CertFile, t.KeyFile = value(Cert, t.CertFile), value(Key, t.KeyFile)
 	t.InsecureSkipVerify = value(SkipVerify, strconv.FormatBool(t.InsecureSkipVerify)) == "true"
@@ -93,7 +101,7 @@ func (f *Flags) login(fallback connect.Login, getenv func(string) string) (conne
 			if fallback.Password == "" && fallback.PasswordFile == "" {
 				return connect.Login{}, nil // a name alone in ETCDCTL_USER is meant for etcdctl's prompt
 			}
-			return askIfRemoved(fallback), nil
+			return f.orAsk(fallback)
 		}
 	}
 	inline, hasPassword := connect.ParseUser(user)
@@ -111,20 +119,10 @@ func (f *Flags) login(fallback connect.Login, getenv func(string) string) (conne
 	case variables != (secret{}):
 		return variables.of(user)
 	case user == fallback.User:
-		return askIfRemoved(fallback), nil
+		return f.orAsk(fallback)
 	}
 	password, err := promptPassword(user)
 	return connect.Login{User: user, Password: password}, err
-}
-
-// askIfRemoved asks at a terminal for a password that was saved only until the end of an upgrade.
-func askIfRemoved(l connect.Login) connect.Login {
-	if inventory.PasswordRemoved(l.PasswordFile) {
-		if password := ReadSecret("Password of " + l.User + ": "); password != "" {
-			return connect.Login{User: l.User, Password: password}
-		}
-	}
-	return l
 }
 
 // variableLogin returns the login of ETCDCTL_USER, or otherwise if that is empty.

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"theseus/internal/base/advice"
-	"theseus/internal/base/platform"
 	"theseus/internal/base/shellquote"
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/client/connect"
@@ -34,7 +33,7 @@ const (
 // Search says which cluster [Flags.Discover] looks for, and what for.
 type Search struct {
 	Logins []string // nil is this machine
-	// Keep saves the inventory and the client's key, for a command that changes the cluster.
+	// Keep saves the inventory, and the client's key while a run is unfinished, for a command that changes the cluster.
 	Keep   bool
 	Former bool // see [discover.Scope]
 	// Resume, if set, reports whether a saved inventory has an unfinished run. It is then used as it is, because the
@@ -73,7 +72,6 @@ func (f *Flags) Discover(ctx context.Context, s Search) (*Found, error) {
 		found.cleanups = append(found.cleanups, container.LookOnly())
 	}
 	began := time.Now()
-	login := o.Client.Login
 	o.Client.Login = connect.Login{} // discovery needs none, and must not save one
 	if err := f.search(ctx, s, o, found); err != nil {
 		found.Close()
@@ -81,14 +79,12 @@ func (f *Flags) Discover(ctx context.Context, s Search) (*Found, error) {
 	}
 	found.took = time.Since(began)
 	inv := found.Inventory
-	given := inv.Connection()
-	if err := f.applyTLS(&given, noVariables); err != nil {
+	if s.Keep {
+		found.cleanups = append(found.cleanups, func() { found.removeKey(s) })
+	}
+	if err := f.Override(inv); err != nil {
 		found.Close()
 		return nil, err
-	}
-	inv.SetTLS(given.TLS)
-	if login.User != "" || f.Anonymous {
-		inv.SetLogin(login)
 	}
 	for _, m := range inv.Members {
 		found.Distribution = cmp.Or(found.Distribution, distro.OfEntry(executor.Spec(m.Host)))
@@ -205,17 +201,10 @@ func (d *Found) Close() {
 	_ = os.RemoveAll(d.scratch) // only this user can read what is left
 }
 
-// unlinkKey keeps a borrowed key only as an open file, so that even a command that is killed leaves no copy.
-func (d *Found) unlinkKey() {
-	key := d.Inventory.TLS.Key
-	if !platform.Linux || d.scratch == "" || !strings.HasPrefix(key, d.scratch) {
-		return
+// removeKey deletes the copy of a host's key, unless the next command cannot discover the cluster again.
+func (d *Found) removeKey(s Search) {
+	home := discover.Home{Dir: filepath.Dir(d.File), Saved: d.Inventory}
+	if !home.DefinesMembers() && (s.Resume == nil || !s.Resume(d.Inventory)) {
+		_ = os.Remove(filepath.Join(home.Dir, "secrets", "client.key")) // there need not be one
 	}
-	file, err := os.Open(key)
-	if err != nil {
-		return // the client reports it
-	}
-	d.cleanups = append(d.cleanups, func() { _ = file.Close() }) // it was only read
-	d.Inventory.TLS.Key = fmt.Sprintf("/proc/self/fd/%d", file.Fd())
-	_ = os.Remove(key) // Close tries again
 }

@@ -7,6 +7,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"theseus/internal/ops/cli/help"
+	"theseus/internal/ops/client/connect"
+	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/judge/safety"
 )
 
 // The names of the flags.
@@ -53,6 +56,8 @@ type Flags struct {
 	// have any form that the etcd client accepts. It also keeps variables from changing who a
 	// complete command line connects as; see [NoDefaultEnvironment].
 	NoDefault bool
+	// Access is what the command needs of the members; see [Flags.RequireLogin].
+	Access safety.Access
 
 	set *pflag.FlagSet
 	cmd *cobra.Command
@@ -60,6 +65,10 @@ type Flags struct {
 	discovers bool   // it has --ssh
 	diagnoses bool   // it shows the state of all members, also of those that have split off
 	found     *Found // by Resolve
+
+	ownsSSHKey bool           // --ssh-key is for the members' hosts, and not for new ones
+	typed      connect.Login  // with a password that is in no file, and so cannot be read again
+	borrowed   *inventory.TLS // in place of a removed key; nil until it is needed
 }
 
 // Add gives cmd all connection flags. Call [Flags.Resolve] after parsing.

@@ -42,6 +42,7 @@ func (f *Flags) AddSSH() {
 // DeclareSSH declares that the command works on a cluster, and gives it those flags of discovery that it lacks. Call
 // it after adding the command's own flags.
 func (f *Flags) DeclareSSH() {
+	f.ownsSSHKey = f.cmd.Flags().Lookup(SSHKey) == nil
 	set := newFlags().set
 	DefineSSH(set)
 	set.String(ClusterName, "", "with --ssh: the `NAME` or token of one of several clusters on that host")
@@ -200,7 +201,9 @@ func (f *Flags) connectTo(s Search) (Cluster, error) {
 		if err := discover(f.cmd, nil); err != nil {
 			return Cluster{}, err
 		}
-		f.found.unlinkKey()
+		if key := &f.found.Inventory.TLS.Key; f.found.scratch != "" && strings.HasPrefix(*key, f.found.scratch) {
+			f.found.cleanups = append(f.found.cleanups, unlink(key))
+		}
 		command.Defer(f.cmd, f.found.Close)
 	}
 	inv := f.found.Inventory

@@ -40,6 +40,8 @@ type Failure struct {
 	NoGRPC bool
 	// Login means that the connection was made, and the login did not complete.
 	Login bool
+	// NoClientCertificate means that the server requires one, and the client has none.
+	NoClientCertificate bool
 
 	refused bool
 }

@@ -98,7 +98,7 @@ func serverCertificate(e *tls.CertificateVerificationError, now time.Time) *Fail
 			"connect by a name in the certificate, or issue a new one")
 	case errors.As(e, &unknown):
 		return badCertificate("the server's certificate is signed by an unknown authority ("+printable(unknown.Error())+")",
-			"give the CA certificate that signed it")
+			"give the CA certificate that signed it with --cacert")
 	}
 	return badCertificate("the server's certificate is not accepted ("+printable(e.Err.Error())+")",
 		"check it and the CA certificate")
@@ -108,8 +108,10 @@ func serverCertificate(e *tls.CertificateVerificationError, now time.Time) *Fail
 func clientCertificate(sent *x509.Certificate, alert string, now time.Time) *Failure {
 	switch {
 	case sent == nil:
-		return badCertificate("the server requires a client certificate, and none was given",
-			"give a certificate and its key")
+		f := badCertificate("the server requires a client certificate, and none was given",
+			"give a certificate and its key with --cert and --key")
+		f.NoClientCertificate = true
+		return f
 	case outOfDate(sent, now) != "":
 		return outdated(facts.ClientCertExpired, "the client certificate", sent, now, "renew it, or correct the clocks")
 	case len(sent.ExtKeyUsage) > 0 && !slices.Contains(sent.ExtKeyUsage, x509.ExtKeyUsageClientAuth) && !slices.Contains(sent.ExtKeyUsage, x509.ExtKeyUsageAny):

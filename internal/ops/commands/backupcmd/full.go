@@ -13,12 +13,15 @@ import (
 
 	"theseus/internal/base/advice"
 	"theseus/internal/base/lists"
+	"theseus/internal/etcd/facts"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/ownership"
 	"theseus/internal/ops/backup/sources"
 	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/objectstore"
 	"theseus/internal/ops/output/human"
 )
@@ -45,6 +48,8 @@ func (c *call) take(ctx context.Context) error {
 	switch {
 	case errors.Is(err, sources.ErrNoQuorum) && c.requireQuorum:
 		return fmt.Errorf("%w\nleave out --require-quorum to take a backup that may lack writes", err)
+	case remote.CauseOf(err) == facts.LoginRequired:
+		return advice.Wrap(err, safety.LoginAdvice)
 	case errors.Is(err, ownership.ErrCopy):
 		return command.Exit{Code: command.CodeBlocked, Text: err.Error()}
 	case err != nil:

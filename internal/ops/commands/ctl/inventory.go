@@ -16,6 +16,7 @@ import (
 	"theseus/internal/ops/cli/connflag"
 	"theseus/internal/ops/client/connect"
 	"theseus/internal/ops/client/dialerror"
+	"theseus/internal/ops/inventory"
 )
 
 const (
@@ -68,6 +69,9 @@ func (a *app) readInventory(cmd *cobra.Command) error {
 	if flags.Changed(flagDiscovery) || (!file.Changed && os.Getenv(connflag.Variable(flagDiscovery)) != "") {
 		return badArgs("both --discovery-srv, or its variable, and the inventory %s name a cluster: use only one", c.File)
 	}
+	if !slices.ContainsFunc([]string{connflag.Key, "key-file"}, flags.Changed) {
+		c.ReplaceRemovedKey(cmd)
+	}
 	g := &a.g
 	g.fromInventory, g.endpoints, g.forwarder = true, c.Endpoints, c.Forwarder
 	fill := func(to *string, value string, names ...string) {
@@ -80,11 +84,11 @@ func (a *app) readInventory(cmd *cobra.Command) error {
 		fill(&g.cert, c.TLS.CertFile, connflag.Cert, "cert-file")
 		fill(&g.key, c.TLS.KeyFile, connflag.Key, "key-file")
 	}
-	if !flags.Changed(connflag.SkipVerify) {
+	if !slices.ContainsFunc([]string{connflag.SkipVerify, connflag.CACert, "ca-file"}, flags.Changed) {
 		g.insecureSkipVerify = c.TLS.InsecureSkipVerify
 	}
 	fill(&g.user, c.Login.User, connflag.User, "username")
-	if g.user == c.Login.User {
+	if g.user == c.Login.User && !inventory.PasswordRemoved(c.Login.PasswordFile) { // otherwise it asks
 		fill(&g.passwordFile, c.Login.PasswordFile, connflag.Password, connflag.PasswordFile)
 	}
 	return nil

@@ -7,38 +7,57 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/spf13/cobra"
+
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/runcli"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/judge/verdict"
+	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/upgrade/rollout"
 	"theseus/internal/storage/vfs"
 )
 
-// A password from the command line or a prompt is saved so that a run can be resumed, finished or rolled back. It is
-// removed once no run is waiting for any of these.
+// A password from the command line or a prompt, and a client key from a host, are saved so that a run can be resumed,
+// finished or rolled back. They are removed once no run is waiting for any of these.
 
-// checkPassword explains a password file that the end of an earlier run has removed.
-func (v *verb) checkPassword() error {
-	if !inventory.PasswordRemoved(v.inv.Auth.PasswordFile) {
+// requireLogin gets the login that the cluster wants. It refuses no run that may have a member to start again, and
+// leaves a running cluster to the findings of a new plan.
+func (v *verb) requireLogin(cmd *cobra.Command, s *source) error {
+	if inventory.WorldFor(v.inv) != nil {
 		return nil
 	}
-	return fmt.Errorf("the password of %s is kept only during an upgrade: add --password-file FILE, or set auth.passwordFile in %s",
-		v.inv.Auth.User, v.file)
+	hosts, _ := v.inv.Hosts() // the command reports a host that it needs
+	defer inventory.CloseHosts(hosts)
+	ctx, stop := untilStopped()
+	defer stop()
+	live, err := s.conn.RequireLogin(ctx, survey.Opened(v.inv, hosts))
+	if unmet, refused := errors.AsType[*verdict.Unmet](err); refused {
+		run, _ := rollout.Load(v.inv.FS(), v.inv.State) // the run reports the error
+		going := len(run.Records) > 0 && run.Progress.Ended == ""
+		plans := !going && cmd.Name() != "rollback" && cmd.Name() != "finish"
+		if (going && run.Halfway()) || (live && plans) {
+			return nil
+		}
+		err = runcli.Refusal(command.CodeBlocked, unmet.Why+"; nothing was changed", unmet.Next)
+	}
+	if err != nil && s.wrote {
+		v.settlePassword()
+	}
+	return err
 }
 
-// upgradePassword returns the login in the inventory's file, if its password file is one that an upgrade manages.
-func (v *verb) upgradePassword() (inventory.Auth, bool) {
-	if v.dryRun {
-		return inventory.Auth{}, false
+// written returns the inventory as its file has it. It is empty for a dry run, which leaves the files alone.
+func (v *verb) written() *inventory.Inventory {
+	if written, err := inventory.LoadBeside(v.inv, v.file); err == nil && !v.dryRun {
+		return written
 	}
-	written, err := inventory.LoadBeside(v.inv, v.file)
-	if err != nil {
-		return inventory.Auth{}, false
-	}
-	return written.Auth, inventory.IsUpgradePassword(written.Auth.PasswordFile)
+	return new(inventory.Inventory)
 }
 
 // savePassword writes a removed password again, if the operator has just given it.
 func (v *verb) savePassword() {
-	auth, _ := v.upgradePassword()
+	auth := v.written().Auth
 	login := v.inv.Connection().Login
 	if !inventory.PasswordRemoved(auth.PasswordFile) || login.User != auth.User || login.Password == "" {
 		return
@@ -50,27 +69,31 @@ func (v *verb) savePassword() {
 
 // settlePassword ends a command that may have changed the cluster.
 func (v *verb) settlePassword() {
-	auth, managed := v.upgradePassword()
-	if !managed {
+	written := v.written()
+	password, key := written.Auth.PasswordFile, written.TLS.Key
+	if !inventory.IsUpgradePassword(password) && !inventory.IsUpgradeKey(key) {
 		return
 	}
 	run, err := rollout.Load(v.inv.FS(), v.inv.State)
-	switch ended := run.Progress.Ended; {
-	case err != nil: // the run may be unfinished
-	case len(run.Records) > 0 && ended == "":
+	if err != nil || (len(run.Records) > 0 && run.Progress.Ended == "") { // after an error, the run may be unfinished
 		v.savePassword()
-	default:
-		v.removePassword(auth)
+		return
+	}
+	if inventory.IsUpgradePassword(password) {
+		v.removeSecret(password, "saved password of "+written.Auth.User, "ask for it, or take --password-file")
+	}
+	if inventory.IsUpgradeKey(key) {
+		v.removeSecret(key, "copy of the client key", "read it from a host again, or take --cert and --key")
 	}
 }
 
-func (v *verb) removePassword(auth inventory.Auth) {
-	switch err := os.Remove(auth.PasswordFile); {
+func (v *verb) removeSecret(file, what, later string) {
+	switch err := os.Remove(file); {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
-		fmt.Fprintf(v.Stderr, "the saved password remains: %v; remove that file\n", err)
+		fmt.Fprintf(v.Stderr, "the %s remains: %v; remove that file\n", what, err)
 	default:
-		_ = os.Remove(filepath.Dir(auth.PasswordFile)) // it may have TLS files
-		fmt.Fprintf(v.Stderr, "removed the saved password of %s; later commands ask for it, or take --password-file\n", auth.User)
+		_ = os.Remove(filepath.Dir(file)) // it may have other files
+		fmt.Fprintf(v.Stderr, "removed the %s; later commands %s\n", what, later)
 	}
 }

@@ -86,6 +86,9 @@ func (s *source) open(cmd *cobra.Command, v *verb) (err error) {
 	} else {
 		err = s.load(cmd, v)
 	}
+	if err == nil && s.purpose != visits {
+		err = v.requireLogin(cmd, s)
+	}
 	if err != nil {
 		return err
 	}
@@ -121,7 +124,7 @@ func (s *source) load(cmd *cobra.Command, v *verb) (err error) {
 		return fmt.Errorf("%s already exists, and %s. To use that file, name the cluster only by -f %[1]s. "+
 			"For another cluster, add -f with a new file and --cluster with a new name, or use another directory", shellquote.Word(v.file), why)
 	}
-	return v.checkPassword()
+	return nil
 }
 
 // checkNotAMember refuses an argument that may be meant as the value of --member. As a login it would select all members,

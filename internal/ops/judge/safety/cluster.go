@@ -31,9 +31,6 @@ func (j Judge) oneCluster(Subject) error {
 	return nil
 }
 
-// LoginAdvice is the next step when the cluster rejects the inventory's login.
-var LoginAdvice = advice.Action("set auth.user and auth.passwordFile in the inventory to a user with the root role")
-
 // Leaderless reports whether the lack of a visible leader is all that is wrong with the members' responses.
 func (j Judge) Leaderless() bool {
 	denied := slices.ContainsFunc(j.Views, func(v facts.Member) bool { return v.Cause.Denied() })

@@ -9,8 +9,10 @@ import (
 	"fmt"
 	"strconv"
 
+	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"theseus/internal/etcd/api"
 	"theseus/internal/etcd/version"
 	"theseus/internal/statemachine/auth"
 	"theseus/internal/statemachine/machine"
@@ -43,6 +45,8 @@ type Stored struct {
 	Revision  int64           // of the last write of a key; 0 if there is none
 	Records   int64           // an estimate of the number of revisions of keys
 	Auth      bool            // authentication is enabled
+
+	Users map[string]*authpb.User // by name; nil without Auth, or if they could not be read
 }
 
 // Read reads a database through run, which runs a program on its host and returns the output.
@@ -107,7 +111,26 @@ func (db *pagedFile) stored() (Stored, error) {
 	settings, _ := db.nested(buckets[string(auth.BucketAuth)])       // a store of the v2 API has none
 	r.Auth = string(settings[auth.EnabledKey]) == "\x01"
 	r.Revision, r.Records = db.lastRevision(buckets[string(mvcc.Bucket)])
+	if r.Auth {
+		r.Users = db.users(buckets[string(auth.BucketUsers)])
+	}
 	return r, nil
+}
+
+// users returns all users, or nil.
+func (db *pagedFile) users(bucket []byte) map[string]*authpb.User {
+	records, err := db.nested(bucket)
+	if err != nil {
+		return nil
+	}
+	all := map[string]*authpb.User{}
+	for name, record := range records {
+		all[name] = new(authpb.User)
+		if api.UnmarshalAnyText(record, all[name]) != nil {
+			return nil
+		}
+	}
+	return all
 }
 
 // rootBucket returns the root bucket in the newer of the valid meta pages.

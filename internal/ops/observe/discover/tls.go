@@ -18,6 +18,7 @@ import (
 	"theseus/internal/etcd/setting"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/pki"
+	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/observe/hostscan"
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/output/human"
@@ -82,9 +83,18 @@ func (d *discovery) takeTLS(ctx context.Context, f hostscan.Found) error {
 	if !d.anyState {
 		d.useStore(nil)
 	}
-	t := &d.reach.TLS
+	return d.takeKey(ctx, f)
+}
+
+func clientCAFile(f hostscan.Found) string {
 	set := settingsOf(f)
-	clientCAs := cmp.Or(set["trusted-ca-file"], set["ca-file"])
+	return cmp.Or(set["trusted-ca-file"], set["ca-file"])
+}
+
+// takeKey sets a client certificate and its key, if f requires them and the operator has given none.
+func (d *discovery) takeKey(ctx context.Context, f hostscan.Found) error {
+	t := &d.reach.TLS
+	clientCAs := clientCAFile(f)
 	if t.CertFile != "" || clientCAs == "" { // with a CA, etcd requires a certificate even without --client-cert-auth
 		return nil
 	}
@@ -118,7 +128,11 @@ func (d *discovery) takeTLS(ctx context.Context, f hostscan.Found) error {
 	if _, unusable := tls.X509KeyPair(pki.EncodeCertificates(chain...), key); unusable != nil && d.anyState {
 		return nil //nolint:nilerr // that may be why the member is down, which its host shows without a certificate
 	}
-	if t.KeyFile, err = d.saveSecret("client.key", key); err != nil {
+	name := "client.key"
+	if d.forUpgrade {
+		name = inventory.UpgradeKey
+	}
+	if t.KeyFile, err = d.saveSecret(name, key); err != nil {
 		return err
 	}
 	t.CertFile, err = d.saveSecret("client.crt", pki.EncodeCertificates(chain...))

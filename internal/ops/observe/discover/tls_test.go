@@ -63,6 +63,11 @@ func TestInitOverSSH(t *testing.T) {
 		t.Errorf("%s is not a private copy of the admin's key: %v", inv.TLS.Key, err)
 	}
 
+	again, err := CopyClientKey(t.Context(), inv, t.TempDir())
+	if copied, _ = os.ReadFile(again.Key); err != nil || !slices.Equal(copied, admin) {
+		t.Errorf("from the inventory, the key is %+v: %v", again, err)
+	}
+
 	if s, err = look(false); err != nil {
 		t.Fatal(err)
 	}

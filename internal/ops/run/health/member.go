@@ -129,6 +129,7 @@ func (c *Checker) ReadyViews(
 	var v View
 	var data comparison
 	var firstMiss time.Time
+	var login LoginWatch
 	ids := map[string]bool{}
 	if !c.ComparesLater {
 		delete(c.Compared, name) // it was restarted
@@ -152,7 +153,7 @@ func (c *Checker) ReadyViews(
 		}
 		switch bad := facts.Trouble(v); {
 		case bad != "":
-			return errors.New(bad)
+			return cmp.Or(login.Check(v), errors.New(bad))
 		case target == 0:
 			return errors.New("there is no leader")
 		case facts.Level(v) < target:

@@ -108,7 +108,8 @@ func (o outageUndo) inUse(ctx context.Context) bool {
 		return true
 	}
 	return health.Poll(ctx, minElection, o.show, func() error {
-		if slices.ContainsFunc(o.check.Observe(ctx), leads) {
+		// A member that refuses this client may have a leader too.
+		if slices.ContainsFunc(o.check.Observe(ctx), func(v view) bool { return leads(v) || v.Cause.Barred() }) {
 			return nil
 		}
 		mayRun := lists.Filter(o.hosts.Some(ctx, survey.Process, o.log.names), func(h survey.Host) bool { return h.StateErr != nil || h.State.Running })

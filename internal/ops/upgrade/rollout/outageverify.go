@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"theseus/internal/base/advice"
@@ -57,6 +58,7 @@ func (o outage) await(ctx context.Context, members []string, see func([]view)) (
 	for _, name := range members {
 		starts[name] = map[string]bool{}
 	}
+	var login health.LoginWatch
 	err = health.Wait(ctx, o.check.Limits.Catchup, o.show, func() (waits error) {
 		views = o.check.Observe(ctx)
 		see(views)
@@ -68,7 +70,8 @@ func (o outage) await(ctx context.Context, members []string, see func([]view)) (
 				waits = errors.New(facts.Trouble(v))
 			}
 		}
-		return waits
+		awaited := lists.Filter(views, func(v view) bool { return !v.Learner && slices.Contains(members, v.Name) })
+		return cmp.Or(login.Check(awaited...), waits)
 	})
 	return views, err
 }

@@ -30,7 +30,7 @@ import (
 var Backup = frame.Command{
 	Name:  "backup",
 	Short: "install the continuous backup as a service on a host",
-	Long: `Installs 'theseus backup run' as a systemd unit, with a copy of the inventory's login, and
+	Long: `Installs 'theseus backup run' as a systemd unit, with a copy of this command's login, and
 waits until this machine finds a new write in the archive. The archive is a bucket or a directory.
 A directory that this machine does not share is read over SSH. The host may be a member's.
 
@@ -225,7 +225,7 @@ func (j *job) planInstall(ctx context.Context, env *frame.Env, p *frame.Plan, c 
 	if err != nil {
 		return verdict.Of("the host can run the service", err)
 	}
-	p.Summary = []string{fmt.Sprintf("Back up cluster %s continuously to %s, from %s, which gets the inventory's login.",
+	p.Summary = []string{fmt.Sprintf("Back up cluster %s continuously to %s, from %s, which gets this command's login.",
 		inv.Cluster, c.Archive, Where(c.New.Login()))}
 	old := env.Inventory.Backup.Archive
 	_, unused := inv.FS().Stat(strings.TrimPrefix(old, "dir:"))
@@ -246,9 +246,7 @@ var plainWord = lazy.Regexp(`^[\w.,:/=\[\]@+-]*$`)
 func (j *job) service(
 	env *frame.Env, from *inventory.BackupService, location string,
 ) (inv *inventory.Inventory, s Service, err error) {
-	if inv, err = written(env.Inventory, env.File); err != nil {
-		return nil, s, err
-	}
+	inv = new(*env.Inventory) // with the TLS and login flags
 	inv.Backup.Archive = location
 	if !inv.HasBucket() {
 		s.Dir, _ = objectstore.DirOf(location) // the inventory has validated it
@@ -278,7 +276,7 @@ func (j *job) service(
 	if s.Program, err = provision.Program(j.binary); err != nil {
 		return nil, s, err
 	}
-	s.Files, err = filesFor(inv, new(from.Login()))
+	s.Files, err = filesFor(inv, from.Login())
 	s.Files = append(s.Files, File{envFile, exportWord().ReplaceAll(variables, nil)})
 	return inv, s, err
 }

@@ -70,14 +70,12 @@ func TestServiceUsesTheMembersRoutes(t *testing.T) {
 	split := inventory.Member{Name: "m1", Endpoint: closed.URL, Host: spec, HTTPPort: inventory.Port(at.Port())}
 	for i, c := range []struct {
 		member  inventory.Member
-		host    *hostshell.Login
+		host    hostshell.Login
 		reaches bool
 	}{
-		{forwarded, &hostshell.Login{SSH: "admin@a"}, true},
-		{forwarded, &hostshell.Login{SSH: "root@b"}, false}, // its loopback is not the member's
-		{split, &hostshell.Login{SSH: "root@b"}, true},
-		{forwarded, nil, false},
-		{split, nil, false},
+		{forwarded, hostshell.Login{SSH: "admin@a"}, true},
+		{forwarded, hostshell.Login{SSH: "root@b"}, false}, // its loopback is not the member's
+		{split, hostshell.Login{SSH: "root@b"}, true},
 	} {
 		files, err := filesFor(&inventory.Inventory{Cluster: "c", Members: []inventory.Member{c.member}}, c.host)
 		if err != nil {

@@ -31,9 +31,8 @@ type File struct {
 	Data []byte
 }
 
-// filesFor returns the service's view of a cluster. The inventory comes last, because it names the others.
-// host is as for [entryFor].
-func filesFor(inv *inventory.Inventory, host *hostshell.Login) (files []File, err error) {
+// filesFor returns the view of a cluster for a service on host.
+func filesFor(inv *inventory.Inventory, host hostshell.Login) (files []File, err error) {
 	copyOf := func(name string, read func(vfs.FS, string) ([]byte, error), sources ...string) string {
 		if sources[0] == "" {
 			return ""
@@ -54,11 +53,20 @@ func filesFor(inv *inventory.Inventory, host *hostshell.Login) (files []File, er
 	own.TLS.Cert = copyOf(ClientFile, pki.ReadFile, inv.TLS.Cert, inv.TLS.Key)
 	own.TLS.Key = own.TLS.Cert
 	own.Auth.PasswordFile = copyOf(passwordFile, vfs.ReadFile, inv.Auth.PasswordFile)
+	if typed := inv.Connection().Login.Password; typed != "" {
+		own.Auth.PasswordFile = passwordFile
+		files = append(files, File{passwordFile, []byte(typed)})
+	}
 	own.V2.Auth.PasswordFile = copyOf(v2PasswordFile, vfs.ReadFile, inv.V2.Auth.PasswordFile)
 	own.Encryption.Identity = copyOf(identityFile, vfs.ReadFile, inv.Encryption.Identity)
 	if err != nil {
 		return nil, err
 	}
+	return withInventory(files, own)
+}
+
+// withInventory adds the service's inventory to its files. It comes last, because it names the others.
+func withInventory(files []File, own inventory.Inventory) ([]File, error) {
 	text, err := json.MarshalIndent(own, "", "  ")
 	return append(files, File{InventoryFile, append(text, '\n')}), err
 }

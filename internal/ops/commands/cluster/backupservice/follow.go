@@ -20,13 +20,55 @@ import (
 	"theseus/internal/ops/observe/probe"
 )
 
-// described returns the service that inv describes.
+// described returns the service that inv describes, without the secrets that the end of an upgrade has removed.
 func described(inv *inventory.Inventory) Installed {
-	files, err := filesFor(inv, nil)
+	left := *inv
+	var removed []part
+	if inventory.PasswordRemoved(inv.Auth.PasswordFile) {
+		left.Auth, removed = inventory.Auth{}, append(removed, partPassword)
+	}
+	if inventory.KeyRemoved(inv.TLS.Key) {
+		left.TLS.Cert, left.TLS.Key, removed = "", "", append(removed, partCertificate)
+	}
+	files, err := filesFor(&left, inv.BackupService.Login())
 	if err != nil {
 		return Installed{Err: err}
 	}
-	return withFiles(inv.BackupService.Login(), files)
+	s := withFiles(inv.BackupService.Login(), files)
+	s.removed = removed
+	return s
+}
+
+// keeping returns s with those credentials of the installed service that the inventory lacks, unless it had them and
+// the operator has taken them out. `cluster backup` may have got them from its flags.
+func (s Installed) keeping(installed Installed, history []known.Version) Installed {
+	if !s.Exists() || !installed.Exists() {
+		return s
+	}
+	own, theirs := s.inventory, installed.inventory
+	files := lists.Filter(s.files, func(f File) bool { return f.Name != InventoryFile })
+	keeps := func(p part, ours, name string) bool {
+		dropped := slices.Contains(history, installed.version(p)) && !slices.Contains(s.removed, p)
+		if ours != "" || name == "" || dropped {
+			return false
+		}
+		files = append(files, File{name, installed.file(name)})
+		return true
+	}
+	if keeps(partPassword, own.Auth.PasswordFile, theirs.Auth.PasswordFile) {
+		own.Auth = theirs.Auth
+	}
+	if keeps(partCertificate, own.TLS.Cert, theirs.TLS.Cert) {
+		own.TLS.Cert, own.TLS.Key = theirs.TLS.Cert, theirs.TLS.Key
+	}
+	if keeps(partCA, own.TLS.CACert, theirs.TLS.CACert) {
+		own.TLS.CACert = theirs.TLS.CACert
+	}
+	files, err := withInventory(files, own)
+	if err != nil {
+		return Installed{Err: err}
+	}
+	return withFiles(s.Login, files)
 }
 
 // compareWith compares s with the service of an inventory as its file has it.
@@ -38,8 +80,8 @@ func (s Installed) compareWith(ctx context.Context, inv *inventory.Inventory, fi
 	if inv.BackupService == nil {
 		return difference{}, errors.New("the inventory no longer lists the service")
 	}
-	wanted := described(inv)
 	record, _ := known.Load(inv) // without it, every difference is a conflict
+	wanted := described(inv).keeping(s, record.Versions)
 	return compare(s, wanted, record.Versions).tryPassword(ctx, inv, wanted), cmp.Or(s.Err, wanted.Err)
 }
 
@@ -180,7 +222,7 @@ func update(ctx context.Context, run *frame.Run) error {
 }
 
 // deliver writes the wanted files to the service, unless they conflict with those that it has.
-func deliver(ctx context.Context, run *frame.Run, inv *inventory.Inventory, wanted Installed, history []known.Version) (err error) {
+func deliver(ctx context.Context, run *frame.Run, inv *inventory.Inventory, wanted Installed, history []known.Version) error {
 	installed := Read(ctx, inv, wanted.Login)
 	if installed.Err != nil {
 		return installed.Err
@@ -189,17 +231,15 @@ func deliver(ctx context.Context, run *frame.Run, inv *inventory.Inventory, want
 		forget := func(r *known.Record) { r.DropVersion(installed.version(partMembers)) }
 		_ = known.Change(inv, forget) // the next run tries again
 	}
+	if wanted = wanted.keeping(installed, history); wanted.Err != nil {
+		return wanted.Err
+	}
 	d := compare(installed, wanted, history).tryPassword(ctx, inv, wanted)
 	if conflict := d.conflict(run.File); conflict != nil {
 		return conflict
 	}
 	if run.Plan.Accepts.BackupLeftOut {
 		return outdated(run.File, "it differed from the service before this run", run.Command("backup"))
-	}
-	if installed.hasRoutes() {
-		if wanted.files, err = filesFor(inv, &wanted.Login); err != nil {
-			return err
-		}
 	}
 	put := func(ctx context.Context, h Host) error { return h.Update(ctx, wanted.files) }
 	return onHost(ctx, run.Env, inv.BackupService, probe.HostTimeout, put)

@@ -18,7 +18,7 @@ func TestHostReportsTheMembersThatTheServiceReaches(t *testing.T) {
 	m := cluster.New(t, cluster.Options{}).Members[0]
 	dir := t.TempDir()
 	inv := &inventory.Inventory{Cluster: "c", Members: []inventory.Member{{Name: m.Name, Endpoint: m.ClientURL()}}}
-	files, err := filesFor(inv, nil)
+	files, err := filesFor(inv, hostshell.Login{})
 	must(t, err)
 	for _, f := range append(files, File{"owner", fmt.Appendf(nil, "%d:%d", os.Getuid(), os.Getgid())}) {
 		must(t, os.WriteFile(filepath.Join(dir, f.Name), f.Data, 0o600))

@@ -27,6 +27,7 @@ type Installed struct {
 	files     []File
 	inventory inventory.Inventory
 	source    source
+	removed   []part // see [described]
 }
 
 // Read examines a host for the backup service of a cluster.

@@ -2,7 +2,6 @@ package backupservice
 
 import (
 	"net"
-	"slices"
 
 	"theseus/internal/etcd/memberurl"
 	"theseus/internal/ops/commands/cluster/known"
@@ -10,15 +9,10 @@ import (
 	"theseus/internal/ops/inventory"
 )
 
-// entryFor returns a member's entry for a service, which has no SSH and connects from its own host. With a nil
-// host, the entry has only the keys that release 0.5.0 can read.
-func entryFor(m inventory.Member, host *hostshell.Login) inventory.Member {
-	entry := inventory.Member{Name: m.Name, Endpoint: m.Endpoint, Standby: m.Standby}
-	if host == nil {
-		return entry
-	}
-	entry.HTTPPort = m.HTTPPort
-	if m.ForwardTo != "" && canDial(m, *host) {
+// entryFor returns a member's entry for a service, which has no SSH and connects from its own host.
+func entryFor(m inventory.Member, host hostshell.Login) inventory.Member {
+	entry := inventory.Member{Name: m.Name, Endpoint: m.Endpoint, Standby: m.Standby, HTTPPort: m.HTTPPort}
+	if m.ForwardTo != "" && canDial(m, host) {
 		entry.Forward = true
 		entry.ForwardTo = m.ForwardTo
 	}
@@ -32,12 +26,6 @@ func canDial(m inventory.Member, host hostshell.Login) bool {
 		return false
 	}
 	return !memberurl.Local(name) || known.SameHost(inventory.LoginOf(m), host)
-}
-
-// hasRoutes reports whether the service's program is known to accept forwardTo and httpPort.
-func (s Installed) hasRoutes() bool {
-	routed := func(m inventory.Member) bool { return m.Forward || m.HTTPPort != 0 }
-	return slices.ContainsFunc(s.inventory.Members, routed)
 }
 
 // routeWarnings names the members that a service on host may not reach.

@@ -38,6 +38,7 @@ remove' removes it.`,
 		}
 		return c.abandon(commands)
 	})
+	c.conn.Access = safety.IfAvailable
 	c.addDiscovery(line)
 	c.takeLogins(line)
 	return line

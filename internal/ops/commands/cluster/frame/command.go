@@ -92,6 +92,7 @@ func (c *call) execute(cmd Command, job Job, args []string) error {
 
 // withJournal calls run with the inventory, the journal and the lock, and reports a refusal.
 func (c *call) withJournal(cmd Command, run func() error) error {
+	c.conn.Access = access[cmd.Name]
 	if err := c.open(); err != nil {
 		return err
 	}
@@ -100,6 +101,9 @@ func (c *call) withJournal(cmd Command, run func() error) error {
 	c.newLock(cmd)
 	c.hooks = cmd.Hooks
 	err := c.env.refuseManaged(cmd.Name)
+	if err == nil {
+		err = c.requireLogin()
+	}
 	if err == nil {
 		err = run()
 	}

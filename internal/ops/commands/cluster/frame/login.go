@@ -1,11 +1,37 @@
 package frame
 
 import (
+	"context"
+	"errors"
+
 	"theseus/internal/base/advice"
 	"theseus/internal/etcd/facts"
+	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/judge/verdict"
 )
+
+// access has the commands that can do without a login as root.
+var access = map[string]safety.Access{
+	"start": safety.ToStatus, "restart": safety.ToStatus,
+	"tls renew": safety.RepairsTLS, "tls rotate-ca": safety.RepairsTLS,
+	"stop": safety.IfAvailable, "restore": safety.IfAvailable, "retire": safety.IfAvailable, "destroy": safety.IfAvailable,
+	"create": safety.WithoutLogin, "reset-password": safety.WithoutLogin,
+}
+
+// requireLogin gets the login that the cluster wants. It refuses no unfinished run, which may have members to start again.
+func (c *call) requireLogin() error {
+	if c.part == secondPlan || inventory.WorldFor(c.env.Inventory) != nil {
+		return nil
+	}
+	return c.look(func(ctx context.Context) error {
+		_, err := c.conn.RequireLogin(ctx, c.env.Hosts())
+		if errors.As(err, new(*Refusal)) && c.session.Unfinished() {
+			return nil
+		}
+		return err
+	})
+}
 
 // RefuseLogin returns a *Refusal if a member demands a login that the command lacks, which no wait can change. A
 // member that only rejects a token does not count, because the client logs in again.

@@ -114,8 +114,9 @@ func (c *call) findInventory() (*inventory.Inventory, string, error) {
 		if err != nil {
 			return nil, "", err
 		}
-		edited.SetTLS(found.Inventory.Connection().TLS)
-		edited.SetLogin(found.Inventory.Connection().Login)
+		if err := c.conn.Override(edited); err != nil {
+			return nil, "", err
+		}
 		found.Inventory = edited
 	} else if err := c.discover(); err != nil {
 		return nil, "", err
