@@ -23,7 +23,8 @@ func TestReplaceOnlyCopy(t *testing.T) {
 		c := refusedOnlyCopy(t, Options{Args: []string{"--birth-wait", "2s"}})
 		c.Member("m2").Stop()
 		c.Member("m3").Stop()
-		c.MustRun("recover", "--from", "m1", "--yes")
+		c.Expect(3, "add --exact", "recover", "--from", "m1", "--yes")
+		c.Expect(3, "incomplete: ", "recover", "--from", "m1", "--exact", "--yes")
 		c.holds(5, 0)
 	})
 	t.Run("keep the live data", func(t *testing.T) {

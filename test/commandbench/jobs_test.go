@@ -216,9 +216,11 @@ var clusterJobs = []job{
 	},
 	fromBackup(job{
 		name: "cluster-restore", rewinds: true, verify: verifyProbe,
-		before:  func(s *site) { s.etcdctl(s.voters, "del", probeKey) },
-		command: func(s *site) []string { return append([]string{"cluster", "restore", "--yes"}, s.archive()...) },
-		byHand:  func(s *site) { s.restoreCluster(s.fetchBackup()) },
+		before: func(s *site) { s.etcdctl(s.voters, "del", probeKey) },
+		command: func(s *site) []string {
+			return append([]string{"cluster", "restore", "--revision", s.backedUp, "--yes"}, s.archive()...)
+		},
+		byHand: func(s *site) { s.restoreCluster(s.fetchBackup()) },
 	}),
 	{
 		name: "cluster-recover", command: words("cluster recover --yes"),

@@ -195,7 +195,17 @@ func servingRestore(w *World) Script {
 	w.Bootstrap(3, Theseus)
 	w.Inventory = withArchive
 	w.TakeBackup()
-	return (&disaster{w: w}).script("cluster restore")
+	return (&disaster{w: w}).script(w.rewind())
+}
+
+func TestRestoreOfTheLatestStateNoticesLaterWrites(t *testing.T) {
+	for flags, want := range map[string]string{"": "to accept that, add --exact", " --exact": "incomplete: the cluster has taken writes"} {
+		directed(t, func(w *World) Script {
+			s := servingRestore(w)
+			s.Commands = []string{"cluster restore" + flags}
+			return s
+		}, "since the plan was made", want)
+	}
 }
 
 func TestUndoReportsAMemberThatExits(t *testing.T) {
@@ -249,7 +259,7 @@ func TestRestoreWaitsForTheElectionOfASingleMember(t *testing.T) {
 		h.Stop()
 		h.Server = &Server{Host: h, Program: h.Program, Args: h.Args}
 		h.Server.boot()
-		return (&disaster{w: w}).script("cluster restore")
+		return (&disaster{w: w}).script(w.rewind())
 	}, "The cluster is serving")
 }
 
@@ -289,7 +299,7 @@ func TestRebuildNoticesAFirewallThatRefusesNewPeers(t *testing.T) {
 	for blocked, want := range map[int]string{1: "verified:", 3: "cannot open a new connection"} {
 		directed(t, func(w *World) Script {
 			s := newSequence(w, 3, Etcd35).script()
-			s.Commands, s.Next, s.Follow = []string{"cluster restore"}, nil, givingUp
+			s.Commands, s.Next, s.Follow = []string{w.rewind()}, nil, givingUp
 			for _, h := range w.Hosts[:blocked] {
 				h.refusesProbes = true
 			}

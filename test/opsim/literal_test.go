@@ -65,7 +65,7 @@ func TestLiteralOperatorNoticesBadAdvice(t *testing.T) {
 		"needless replace":  {blockedClients, 1, replace, HarmfulAdvice},
 		"needless removal":  {lostDisk, 1, advised("cluster remove m3"), HarmfulAdvice},
 		"end of the quorum": {stoppedMember, 1, byHand(advice.StopMember, "m2"), HarmfulAdvice},
-		"older backup":      {lostDisk, 2, advised("cluster restore"), LostWrite},
+		"older backup":      {lostDisk, 2, advised("cluster restore --exact"), LostWrite},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := run(t, inTrouble(statusLine, c.trouble, c.hosts, func(*Process) advice.Next { return c.next }), 1)

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"theseus/internal/ops/commands/cluster/frame"
-	"theseus/internal/ops/data/rebuild"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/ops/run/journal"
 )
 
@@ -33,7 +33,7 @@ func (p *Process) leavesOut(h *Host) bool { return slices.Contains(p.accepts.Lef
 
 // knew reports whether a plan was made for the generation of the cluster that has a revision.
 func knew(loss *frame.Loss, revision int64) bool {
-	return loss != nil && revision/rebuild.RevisionGap <= max(loss.After, loss.Reached)/rebuild.RevisionGap
+	return loss != nil && revision/replica.RevisionGap <= max(loss.After, loss.Reached)/replica.RevisionGap
 }
 
 // announcedRestore reports whether p has a plan to restore the cluster that q serves.
@@ -41,7 +41,7 @@ func announcedRestore(p *Process, q Quorum) bool {
 	return p.Args[1] == "restore" && p.accepts.Outage && knew(p.accepts.Loss, q.Servers[0].Data.Last.Revision)
 }
 
-// givesUp reports whether the plan of p accepts the loss of e. With --from, that includes another history.
+// givesUp reports whether the plan of p accepts the loss of e. With --exact, that includes another history.
 func (p *Process) givesUp(e *Entry) bool {
 	loss := p.accepts.Loss
 	if !knew(loss, e.Revision) {
@@ -50,5 +50,5 @@ func (p *Process) givesUp(e *Entry) bool {
 	if p.planned && p.accepts.Outage && p.servedAtStart > max(loss.After, loss.Reached) {
 		return false // the plan has described another cluster
 	}
-	return e.Revision > loss.After || p.hasFlag("--from")
+	return e.Revision > loss.After || p.hasFlag(exact)
 }

@@ -14,6 +14,7 @@ import (
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/commands/cluster/recovery"
 	"theseus/internal/ops/data/rebuild"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/statemachine/authstate"
 	"theseus/internal/statemachine/member"
 )
@@ -22,7 +23,7 @@ import (
 func (p *Process) RecoveryTools() recovery.Tools {
 	return recovery.Tools{
 		WithWork: p.WithWork, RemoveStaleWork: p.RemoveStaleWork, FreeBytes: p.FreeBytes, Password: p.Password,
-		Replay: p.Replay, Rank: p.Rank, Salvage: p.Salvage, Build: p.Build, NewMemberID: p.NewMemberID, ReadSnapshot: p.ReadSnapshot,
+		Replay: p.Replay, Compare: p.Compare, Rank: p.Rank, Salvage: p.Salvage, Build: p.Build, NewMemberID: p.NewMemberID, ReadSnapshot: p.ReadSnapshot,
 		Accepts: p.Accepts, SetRootPassword: p.SetRootPassword,
 		Locate: p.Locate, End: p.End, ChangesAfter: p.ChangesAfter, Catalog: p.Catalog,
 		CanOpen: p.CanOpen, Export: p.Export,
@@ -94,11 +95,21 @@ func (p *Process) Replay(
 	return log, db, err
 }
 
+// Compare implements [recovery.Tools]. In the model, one log always leads to the same values.
+func (p *Process) Compare(_ context.Context, all []rebuild.Replayed) error {
+	p.w.locked(func() {
+		for _, r := range all {
+			r.DB.Values.Digest = uint64(p.databases[r.DB].Hash) + 1
+		}
+	})
+	return nil
+}
+
 func (e *Entry) opensLineage() bool { return e.Prev == nil || e.Prev.State.Lineage != e.State.Lineage }
 
 // database describes the state after e.
 func (p *Process) database(e *Entry) *rebuild.Database {
-	db := &rebuild.Database{Bytes: dbBytes, History: rebuild.History{Commit: e.Index, Revision: e.Revision}}
+	db := &rebuild.Database{Bytes: dbBytes, History: replica.History{Commit: e.Index, Revision: e.Revision}}
 	db.State = rebuild.State{Revision: e.Revision, Version: e.State.Version, Removed: e.State.Removed}
 	db.Keys = min(e.Revision-1, 1)
 	db.AuthEnabled = e.State.Auth
@@ -110,12 +121,12 @@ func (p *Process) database(e *Entry) *rebuild.Database {
 	}
 	at := e
 	for ; !at.opensLineage(); at = at.Prev {
-		db.History.Entries = append(db.History.Entries, rebuild.EntrySum{Term: at.Term, Sum: uint32(at.At.UnixNano())})
+		db.History.Entries = append(db.History.Entries, replica.EntrySum{Term: at.Term, Sum: uint32(at.At.UnixNano())})
 	}
 	slices.Reverse(db.History.Entries)
 	if at.Prev != nil { // the members of one rebuild begin with the same key
 		db.History.Horizon = e.Revision
-		db.History.Keys = []rebuild.KeySum{{Name: uint64(at.State.Lineage), Created: at.Revision, Modified: at.Revision}}
+		db.History.Keys = []replica.KeySum{{Name: uint64(at.State.Lineage), Created: at.Revision, Modified: at.Revision}}
 	}
 	if p.databases == nil {
 		p.databases = map[*rebuild.Database]*Entry{}

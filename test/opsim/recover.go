@@ -1,12 +1,16 @@
 package opsim
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 )
 
 const withArchive = "backup: {archive: \"dir:" + root + "archive\"}\n"
+
+// exact is the consent to giving up writes that a member or the archive has.
+const exact = "--exact"
 
 // disaster is what has happened to a cluster before the operator acts.
 type disaster struct {
@@ -37,7 +41,12 @@ func restoreCluster(w *World) Script {
 	w.TakeBackup()
 	w.Write()
 	Pick(w, func() {}, func() {}, d.loseQuorum, d.loseQuorum, d.blockClients, d.startAlone)()
-	return d.script("cluster restore" + d.flags())
+	return d.script(Pick(w, "cluster restore", w.rewind()) + d.flags())
+}
+
+// rewind returns the command that goes back to the state that the archive has now.
+func (w *World) rewind() string {
+	return fmt.Sprint("cluster restore --revision=", w.Archive.Last.Revision)
 }
 
 func prepareDisaster(w *World) *disaster {
@@ -191,6 +200,9 @@ func (d *disaster) follow(p *Process, advice string, _ [][]string) [][]string {
 			d.w.settle()
 		}
 	}
+	if strings.HasSuffix(advice, "add "+exact) { // the operator means the state that the command line selects
+		return [][]string{append(slices.Clone(p.Args), exact)}
+	}
 	if d.w.startOrStop(advice) {
 		return nil
 	}
@@ -261,7 +273,7 @@ func (d *disaster) bringBack() {
 // mayLose reports whether a run that has changed something announced the loss of e.
 func (d *disaster) mayLose(e *Entry) bool {
 	ignoredArchive := func(p *Process) bool {
-		return p.Args[1] == "recover" && !slices.Contains(p.Args, "--from") && p.Code == 0 &&
+		return p.Args[1] == "recover" && p.Code == 0 &&
 			d.w.Inventory == withArchive && p.archivedAtStart.Contains(e) && p.began("activate")
 	}
 	if d.anyProcess(ignoredArchive) {

@@ -7,6 +7,7 @@ import (
 	"theseus/internal/base/lists"
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/data/salvage"
+	"theseus/internal/ops/judge/replica"
 )
 
 // Wreck describes files from which no member starts.
@@ -33,7 +34,7 @@ func salvageCluster(w *World) Script {
 	script := d.script("cluster recover" + Pick(w, "", "", "", " --from "+w.Hosts[0].Name))
 	script.Check = func(p *Process) {
 		d.check(p)
-		if leader := w.Leader(); leader != nil && leader.Data.Last.Revision < seen.Revision+rebuild.RevisionGap/2 {
+		if leader := w.Leader(); leader != nil && leader.Data.Last.Revision < seen.Revision+replica.RevisionGap/2 {
 			w.Failf(WrongResult, "the cluster is at revision %d, and clients have seen %d", leader.Data.Last.Revision, seen.Revision)
 		}
 	}

@@ -147,7 +147,7 @@ func (s *sequence) restore() []string {
 	if s.w.Chance(0.5) { // otherwise the backup is older than the earlier tasks
 		s.w.TakeBackup()
 	}
-	return []string{"cluster restore"}
+	return []string{s.w.rewind()}
 }
 
 func (s *sequence) recover() []string {

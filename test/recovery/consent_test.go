@@ -51,8 +51,10 @@ func TestRecoverTakesTheBetterCopyOfAValue(t *testing.T) {
 	}
 	c.Members[1].Wipe()
 	c.Members[2].Wipe()
+	c.Expect(0, "Rebuild m1, m2, m3 from m1", "recover", "--dry-run") // a client has written the zeros
+	zeroAt(t, c.Members[0], "<value>", 1024, 512)
 	c.Expect(3, "--trust-db", "recover", "--yes")
-	c.Expect(4, "unknown: in the data of m1, the values of 1 key (zeros)", "recover", "--yes", "--trust-db")
+	c.Expect(4, "unknown: in the data of m1, the values of 1 key (key)", "recover", "--yes", "--trust-db")
 }
 
 func TestRestoreKeepsAuthenticationUnlessAsked(t *testing.T) {

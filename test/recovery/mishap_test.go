@@ -194,7 +194,7 @@ func TestRestoreAsksEveryMember(t *testing.T) {
 	put(t, c.Client(m1), "stray", "1")
 	c.Expect(3, "serve different clusters", "restore", "--yes")
 	m1.Stop()
-	c.Expect(0, fmt.Sprintf("serving, at revision %d", revision), "restore", "--dry-run")
+	c.Expect(0, fmt.Sprintf("serving, at revision %d", revision), "restore", "--exact", "--dry-run")
 }
 
 // m2 has been set up again with a program that is too old, or that does not say what it is.
@@ -244,7 +244,7 @@ func TestAbandonBringsTheOldClusterBack(t *testing.T) {
 	c := clusterops.New(t, clusterops.Options{Inventory: withArchive})
 	takeBackup(t, c)
 	put(t, c.Client(), "key", "after the backup")
-	c.KillAfter("m2-activate", "restore")
+	c.KillAfter("m2-activate", "restore", "--exact")
 	c.MustRun("abandon", "--yes")
 	c.Healthy(all...)
 	want(t, c.Client(), "key", "after the backup")

@@ -127,7 +127,7 @@ func wantBump(t *testing.T, client *clientv3.Client, seen int64) {
 		}
 		return nil
 	}))
-	if revision := put(t, client, "after", "1"); revision < seen+900_000_000 {
+	if revision := put(t, client, "after", "1"); revision < seen+100_000 { // the clock, which may have been read only just before
 		t.Errorf("the revision is %d after %d", revision, seen)
 	}
 }
@@ -379,7 +379,8 @@ func TestRecoverBesideMembersThatStartedEmpty(t *testing.T) {
 		m.Kill()
 	}
 	c.Expect(3, "different histories", "recover", "--yes")
-	c.Expect(0, "different histories", "recover", "--yes", "--from", "m1")
+	c.Expect(3, "add --exact", "recover", "--yes", "--from", "m1")
+	c.Expect(3, "incomplete: the members have different histories", "recover", "--yes", "--from", "m1", "--exact")
 	c.Healthy(all...)
 	want(t, c.Client(), "key", "value")
 	wantBump(t, c.Client(), seen)

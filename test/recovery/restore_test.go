@@ -16,7 +16,7 @@ import (
 
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/backup"
-	"theseus/internal/ops/data/rebuild"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/storage/timeline"
 	"theseus/test/archivetest"
 	"theseus/test/cluster"
@@ -111,7 +111,7 @@ func TestRestore(t *testing.T) {
 			// backup has no point of its own.
 			check(t, cluster.Eventually(t, func(ctx context.Context) error {
 				newest, err := backup.Locate(ctx, "dir:"+filepath.Join(c.Dir, "archive"), "test", backup.Point{})
-				if err == nil && newest.Revision < rebuild.RevisionGap {
+				if err == nil && newest.Revision < replica.RevisionGap {
 					return errors.New("the archive still ends in the old history")
 				}
 				return err
@@ -135,7 +135,8 @@ func TestArchiveIsNewerThanTheSurvivor(t *testing.T) {
 	c.Member("m2").Wipe()
 	c.Member("m3").Wipe()
 	c.Expect(3, "the archive is newer", "recover", "--yes")
-	c.Expect(0, "missed", "recover", "--from", "m1", "--dry-run")
+	c.Expect(3, "--exact", "recover", "--from", "m1", "--yes")
+	c.Expect(0, "missed", "recover", "--from", "m1", "--exact", "--dry-run")
 	c.MustRun("restore", "--yes")
 	c.Healthy(all...)
 	want(t, c.Client(), "missed", "1")
@@ -178,12 +179,12 @@ func TestInterruptedRestoreKeepsLaterWrites(t *testing.T) {
 	}
 	for _, step := range []string{"rebuild", "m1-activate"} {
 		kill()
-		c.KillAfter(step, "restore")
+		c.KillAfter(step, "restore", "--revision", "1")
 		for _, m := range c.Members[1:] {
 			m.Start()
 		}
 		put(t, c.Client(c.Members[1:]...), "key", step)
-		c.Expect(3, "serves again", "restore", "--yes")
+		c.Expect(3, "serves again", "restore", "--revision", "1", "--yes")
 		wantUndone(t, c)
 	}
 	c.Member("m1").Start()
@@ -191,14 +192,14 @@ func TestInterruptedRestoreKeepsLaterWrites(t *testing.T) {
 	want(t, c.Client(), "key", "m1-activate")
 }
 
-func TestRestoreWarnsOfALaterUser(t *testing.T) {
+func TestRestoreKeepsALaterUser(t *testing.T) {
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{Size: 1, Inventory: withArchive})
 	takeBackup(t, c)
 	_, err := c.Client().UserAdd(t.Context(), "ann", "password")
 	check(t, err)
 	c.Member("m1").Kill()
-	c.Expect(0, "m1 has newer data than the archive", "restore", "--dry-run")
+	c.Expect(3, "m1 has newer data than the archive", "restore", "--yes")
 }
 
 func TestRestoreWithAnOlderPasswordKeepsThePin(t *testing.T) {

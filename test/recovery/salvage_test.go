@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"theseus/internal/ops/data/rebuild"
+	"theseus/internal/ops/judge/replica"
 )
 
 // spoilText changes one byte of the first occurrence of text in the files that match a pattern.
@@ -138,7 +138,7 @@ func TestSalvageWithABackupOfAnEarlierGeneration(t *testing.T) {
 	client = s.start()
 	defer s.stop()
 	want(t, client, "early", "1")
-	if revision := put(t, client, "after", "1"); revision < 2*rebuild.RevisionGap {
+	if revision := put(t, client, "after", "1"); revision < 2*replica.RevisionGap {
 		t.Errorf("revision %d may have been used before", revision)
 	}
 }

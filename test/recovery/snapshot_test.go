@@ -116,7 +116,7 @@ func TestRecoverNamesNewerDataUnderAnotherName(t *testing.T) {
 	c.Member("m1").Wipe()
 	c.Member("m2").Wipe()
 	c.Expect(3, "restore that with `theseus cluster restore --cluster prod -f cluster.yaml`", "recover", "--yes")
-	c.MustRun("recover", "--yes", "--from", "m3")
+	c.Expect(3, "incomplete: the archive has newer data", "recover", "--yes", "--exact")
 	c.Healthy(all...)
 	wantBump(t, c.Client(), seen)
 }

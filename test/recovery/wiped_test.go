@@ -78,7 +78,7 @@ func TestUndoRestore(t *testing.T) {
 	takeBackup(t, c)
 	put(t, client, "key", "in no backup")
 	put(t, client, "other", "1")
-	mistake := c.Expect(0, "The current state has 2 keys, and its WAL was last modified", "restore", "--yes")
+	mistake := c.Expect(0, "The current state has 2 keys, and its WAL was last modified", "restore", "--revision", "2", "--yes")
 	seen := put(t, client, "key", "after the mistake")
 	if r := c.Run("restore", "--undo", "restore-1", "--yes"); !strings.Contains(r.Stdout+r.Stderr, "no reachable member has data") {
 		t.Error("an unknown run is not refused")

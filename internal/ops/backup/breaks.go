@@ -15,6 +15,7 @@ import (
 	"theseus/internal/ops/backup/records"
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/judge/lineage"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/storage/timeline"
 )
 
@@ -124,7 +125,7 @@ func restoredByTheseus(earlier, m *manifest.Manifest) bool {
 	if !stateOf(earlier).RestoredAs(stateOf(m)) {
 		return false
 	}
-	jumped := m.Revision >= earlier.Revision+KubernetesBump-1
+	jumped := m.Revision >= earlier.Revision+KubernetesBump-1 || replica.ReachedClock(earlier.Revision, earlier.Taken, m.Revision)
 	return jumped || (onlyEtcd(m) && m.Term >= timeline.ClockTerm(earlier.Taken))
 }
 

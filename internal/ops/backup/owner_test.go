@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"os"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -101,18 +102,20 @@ func TestOneClusterPerName(t *testing.T) {
 	restoreTo(first)
 	expect(t, "take"+of(first), 0, "40 keys") // the record of the revision bump is no key
 	expect(t, "prune --keep daily=30"+archive, 0, "removed: 1 of 2")
-	expect(t, "undelete --all --revision 1000000063"+of(first), 0, "restored 0 keys as of revision 1000000063; 40 already")
+	raised, err := first.Client().Get(t.Context(), "last")
+	noError(t, err)
+	at := strconv.FormatInt(raised.Header.Revision, 10)
+	expect(t, "undelete --all --revision "+at+of(first), 0, "restored 0 keys as of revision "+at+"; 40 already")
 
 	drill := cluster.Prepare(t, o)
 	restoreTo(drill)
-	if _, err := drill.Client().Put(t.Context(), "last", "drill"); err != nil {
-		t.Fatal(err)
-	}
+	drilled, err := drill.Client().Put(t.Context(), "last", "drill")
+	noError(t, err)
 	expect(t, "take"+of(drill), 3, "SEPARATE HISTORY")
 	expect(t, "get last"+archive, 0, "one\n")
 	out := expect(t, "restore --file "+t.TempDir()+"/db"+archive, 0, "use --id ")
 	_, id, _ := strings.Cut(out, "use --id ")
-	expect(t, "restore --file "+t.TempDir()+"/db --id "+strings.Fields(id)[0]+archive, 0, "revision 2000000064")
+	expect(t, "restore --file "+t.TempDir()+"/db --id "+strings.Fields(id)[0]+archive, 0, "revision "+strconv.FormatInt(drilled.Header.Revision, 10)+",")
 	if f, err := backup.Latest(t.Context(), "dir:"+dir, "prod"); err != nil || strings.HasPrefix(id, f.Backup) {
 		t.Errorf("the last backup is %+v, %v", f, err)
 	}

@@ -15,6 +15,7 @@ import (
 	"theseus/internal/ops/backup/segment"
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/judge/condition"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/ops/output/progress"
 	"theseus/internal/storage/backend"
 )
@@ -64,8 +65,15 @@ func (p *past) rebuildWith(
 	if at.Stale = m.Stale; !o.NoV2 {
 		at.V2, at.V2Err = m.V2, m.V2Err
 	}
-	if at.Database, err = w.Finish(ctx); err != nil || o.Jump == 0 || manifest.V2Only(m.Versions.Cluster) {
+	if at.Database, err = w.Finish(ctx); err != nil || (o.Jump == 0 && !o.ToClock) || manifest.V2Only(m.Versions.Cluster) {
 		return at, err
+	}
+	if o.ToClock {
+		known := at.Revision
+		for i := range p.all {
+			known = max(known, p.all[i].Revision)
+		}
+		o.Jump = replica.NextRevision(known, time.Now()) - at.Revision
 	}
 	if at.StartRevision = at.Revision + o.Jump; at.StartRevision <= at.Revision {
 		return at, fmt.Errorf("a jump of %d from revision %d is beyond the largest revision", o.Jump, at.Revision)

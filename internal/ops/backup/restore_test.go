@@ -32,7 +32,9 @@ func TestARestoreRaisesTheRevisionAndKeepsThePin(t *testing.T) {
 	c := cluster.Prepare(t, cluster.Options{Size: 2, Binary: cluster.Theseus(t)})
 	restore := fmt.Sprint("restore --archive ", dir, " --revision ", last)
 	for _, m := range c.Members {
-		expect(t, restore+" --initial-cluster "+c.InitialCluster()+" --name "+m.Name+" --data-dir "+m.Dir, 0, "version pin is kept")
+		one := restore + " --initial-cluster " + c.InitialCluster() + " --name " + m.Name + " --data-dir " + m.Dir
+		expect(t, one, 3, "restore every member with --bump-revision")
+		expect(t, fmt.Sprint(one, " --mark-compacted --bump-revision ", backup.KubernetesBump), 0, "version pin is kept")
 		change(t, old.Client(), 1)
 		expect(t, take, 0, "")
 	}
@@ -54,7 +56,16 @@ func TestARestoreRaisesTheRevisionAndKeepsThePin(t *testing.T) {
 		}
 	}
 
-	for flag, revision := range map[string]int64{"": last + backup.KubernetesBump, "--keep-revisions": last, "--history cluster": last} {
+	var seen int64
+	for range 2 {
+		time.Sleep(time.Second / 5) // the clock is the input
+		at, err := backup.Rewind(ctx, backup.RewindOptions{Archive: "dir:" + dir, File: filepath.Join(t.TempDir(), "db"), ToClock: true})
+		if noError(t, err); at.StartRevision < seen+50_000 {
+			t.Errorf("a restore starts at revision %d, and the one before it at %d", at.StartRevision, seen)
+		}
+		seen = at.StartRevision
+	}
+	for flag, revision := range map[string]int64{"--keep-revisions": last, "--history cluster": last} {
 		file := filepath.Join(t.TempDir(), "db")
 		expect(t, restore+" -o json --file "+file+" "+flag, 0, `"outcome": "complete"`)
 		expect(t, "diff now now --snapshot "+file, 0, fmt.Sprintf("revision %d,", revision))

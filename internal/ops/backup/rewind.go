@@ -13,8 +13,8 @@ import (
 	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/backup/scratch"
 	"theseus/internal/ops/data/offline"
-	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/ops/output/human"
 	"theseus/internal/ops/output/progress"
 )
@@ -37,6 +37,8 @@ type RewindOptions struct {
 
 	// Jump, unless 0, is added to the revision, and all earlier revisions are compacted, as in a restore in place.
 	Jump int64
+	// ToClock takes the place of Jump, and raises the revision to one that no earlier restore has used.
+	ToClock bool
 	// AllowStale accepts a backup that was taken without a quorum, which is otherwise among Reached.Gaps.
 	AllowStale bool
 	// Approve, unless nil, can refuse a state before anything is written. latest is the archive's newest state; it
@@ -47,7 +49,7 @@ type RewindOptions struct {
 }
 
 // KubernetesBump is more revisions than a cluster writes between a backup and its loss.
-const KubernetesBump = rebuild.RevisionGap
+const KubernetesBump = replica.RevisionGap
 
 // Rewind brings a state of the past back, exactly: values, leases, users, roles, and the revisions that the
 // cluster had, down to the order within a transaction. What fails leaves nothing behind.
@@ -74,7 +76,7 @@ func Rewind(ctx context.Context, o RewindOptions) (at Reached, err error) {
 	if err := p.checkNotEmptied(ctx, from.Base, o.To); err != nil {
 		return at, err
 	}
-	if o.Jump > 0 || (o.File == "" && !slices.ContainsFunc(o.Members, func(one offline.RestoreOptions) bool { return one.Bump == 0 })) {
+	if o.Jump > 0 || o.ToClock || (o.File == "" && !slices.ContainsFunc(o.Members, func(one offline.RestoreOptions) bool { return one.Bump == 0 })) {
 		o.History = replay.HistoryNone // a revision bump compacts it anyway
 	}
 	file := filepath.Join(work.Path, "snapshot.db")

@@ -19,6 +19,7 @@ import (
 	"theseus/internal/ops/backup/scratch"
 	"theseus/internal/ops/backup/segment"
 	"theseus/internal/ops/judge/lineage"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/ops/objectstore"
 )
 
@@ -187,7 +188,8 @@ func (t *tracer) step(ctx context.Context, known lineage.Endings, i int, read bo
 	b := index.Base{Backup: &t.line[i-1]}
 	s := lineage.Step{From: stateOf(b.Backup), To: stateOf(next)}
 	s.Unproven = !raisedByTheseus(b.Backup, next)
-	s.Jumped = next.Compacted >= b.Backup.Revision+KubernetesBump/2 // several etcd members start in term 1
+	// Several etcd members start in term 1.
+	s.Jumped = next.Compacted >= b.Backup.Revision+KubernetesBump/2 || replica.ReachedClock(b.Backup.Revision, b.Backup.Taken, next.Compacted)
 	if s.From.RestoredAs(s.To) && !s.Unproven && len(known) == 0 {
 		return s
 	}

@@ -141,7 +141,7 @@ func (o *operator) recover(t *testing.T) {
 	o.expect(t, 3, "if the data at cp1 is not yours", "cluster recover --yes")
 	o.Nodes[0].Run(t, `cd /etc/kubernetes; mkdir -p theseus-upgrade; mv manifests/etcd.yaml theseus-upgrade/
 		while [ -n "$(crictl ps -q --name '^etcd$')" ]; do sleep 1; done`)
-	o.run(t, "cluster recover --yes --from cp3")
+	o.expect(t, 3, "the data of cp1", "cluster recover --yes --from cp3 --exact") // its API server has written to it
 	o.awaitAPIServers(t)
 	load.verifyObjects(t)
 	o.scaleWeb(t, 4)

@@ -61,8 +61,8 @@ func TestOrderedReady(t *testing.T) {
 	})
 	step("a killed restore keeps the lock, and is abandoned", func(t *testing.T) {
 		s.run(t, "backup", "take")
-		s.kill(t, "activate db-1", "cluster", "restore", "--yes")
-		s.refused(t, "the cluster is locked by", "cluster", "restore", "--yes", "-f", s.writeInventory(t, "second", ""))
+		s.kill(t, "activate db-1", "cluster", "restore", "--exact", "--yes")
+		s.refused(t, "the cluster is locked by", "cluster", "restore", "--exact", "--yes", "-f", s.writeInventory(t, "second", ""))
 		s.run(t, "cluster", "abandon", "--yes")
 		w.check(t, none)
 	})
@@ -76,7 +76,10 @@ func (s *set) restore(t *testing.T, w *writer, prepare func(*testing.T)) {
 	t.Helper()
 	w.awaitMore(t)
 	prepare(t)
-	out := s.run(t, "cluster", "restore", "--yes")
+	out, err := s.try(t, "", "cluster", "restore", "--exact", "--yes", "-f", s.inventory)
+	if err == nil || !strings.Contains(out, "incomplete: ") {
+		t.Fatalf("%v, want an incomplete result", err)
+	}
 	number := func(pattern string) int64 {
 		match := regexp.MustCompile(pattern).FindStringSubmatch(out)
 		if match == nil {

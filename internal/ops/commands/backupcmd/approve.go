@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"theseus/internal/base/advice"
@@ -31,6 +33,7 @@ type restored struct {
 	from     manifest.Manifest // the full backup
 	latest   backup.Located    // the archive's newest state; may be zero
 	programs []facts.Release   // of the members, as far as their hosts told
+	pinned   bool              // the command line names its point
 }
 
 // approve refuses a state that is not the one asked for, or that loses or exposes something without consent.
@@ -60,20 +63,18 @@ func (f *restoreFlags) approve(ask consent.Prompt, s restored) error {
 	return nil
 }
 
-// checkJump refuses the default jump if the cluster has made one since the state: clients have then seen the
-// revisions that it leads to. A larger jump cannot be chosen here, because other members may be restored already.
+// checkJump refuses to take the revision of one member from the clock, which would give the next member another.
 func (f *restoreFlags) checkJump(s restored) error {
-	const gap = backup.KubernetesBump
-	jumps := (s.latest.Revision - s.Revision + gap/2) / gap
-	if s.StartRevision == 0 || f.bump > 0 || jumps < 1 {
+	if s.StartRevision == 0 || !f.toClock() || !f.oneOfSeveral() {
 		return nil
 	}
-	return verdict.No(
-		fmt.Sprintf("the cluster has since reached revision %d, so its watchers would miss changes after a jump to %d",
-			s.latest.Revision, s.StartRevision),
-		advice.Cases(
-			advice.Action(fmt.Sprintf("restore every member with --bump-revision %d --mark-compacted", (jumps+1)*gap)),
-			advice.Action(fmt.Sprintf("if the other members were restored with the default, give %d instead", gap))))
+	flags := []string{"--bump-revision", strconv.FormatInt(s.StartRevision-s.Revision, 10), "--mark-compacted"}
+	if !s.pinned && len(s.Gaps) == 0 { // the archive may grow before the next member's turn; a named state has no gaps
+		flags = append(flags, "--revision", strconv.FormatInt(s.Revision, 10))
+	}
+	return verdict.No("members that are restored one by one must start at the same revision, which no earlier restore has used",
+		advice.Cases(advice.Again("restore every member with "+strings.Join(flags, " "), flags...),
+			advice.Action("if another member has just been restored, give the flags that it got instead")))
 }
 
 // checkV2 refuses to write v2 keys for members that would not start on them. If no host has named its program, the

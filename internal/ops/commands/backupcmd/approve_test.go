@@ -23,8 +23,6 @@ func TestWhatARestoreRefuses(t *testing.T) {
 		refusal, accept string
 	}{
 		"a later state":    {state: func(s *restored) { s.latest.Revision = 5_000_000 }},
-		"an earlier jump":  {func(s *restored) { s.latest.Revision = 1_000_000_020 }, "--bump-revision 2000000000", "--keep-revisions"},
-		"two jumps":        {func(s *restored) { s.latest.Revision = 2_000_000_200 }, "3000000000", "--bump-revision 3000000000"},
 		"v2 keys":          {state: v2},
 		"v2 for Theseus":   {state: runs(facts.Release{Version: version.V3_7, Theseus: true})},
 		"v2 for etcd 3.5":  {state: runs(facts.Release{Version: version.V3_5})},
@@ -44,9 +42,6 @@ func TestWhatARestoreRefuses(t *testing.T) {
 				t.Fatal(err)
 			}
 			s := restored{Reached: backup.Reached{Revision: 100}}
-			if cmd.jump() > 0 {
-				s.StartRevision = s.Revision + cmd.jump()
-			}
 			c.state(&s)
 			return asRefusal(cmd.approve(nil, s))
 		}
@@ -55,6 +50,30 @@ func TestWhatARestoreRefuses(t *testing.T) {
 		}
 		if err := approve(c.accept); err != nil {
 			t.Errorf("%s with %s: %v", name, c.accept, err)
+		}
+	}
+}
+
+func TestOneMemberOfSeveralNeedsTheRevisionOfAll(t *testing.T) {
+	const two = "--initial-cluster a=http://a:2380,b=http://b:2380 "
+	for line, refused := range map[string]bool{
+		two + "--name a":              true,
+		two + "--name a --kubernetes": true,
+		two:                           false,
+		two + "--name a --bump-revision 900 --mark-compacted":        false,
+		two + "--name a --keep-revisions":                            false,
+		two + "--name a --history all":                               false,
+		"--initial-cluster a=http://a:2380,a=http://b:2380 --name a": false,
+	} {
+		var cmd call
+		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+		cmd.addRestore(flags)
+		if err := flags.Parse(strings.Fields(line)); err != nil {
+			t.Fatal(err)
+		}
+		err := asRefusal(cmd.approve(nil, restored{Reached: backup.Reached{Revision: 100, StartRevision: 1000}}))
+		if (err != nil) != refused || (refused && !strings.Contains(err.Error(), "--bump-revision 900 --mark-compacted --revision 100")) {
+			t.Errorf("%s: got %v", line, err)
 		}
 	}
 }

@@ -74,8 +74,9 @@ theseus backup run --archive s3://backups/etcd --identity backup.key --keep hour
 member or of all members of a new cluster. It does not change the running cluster: to restore that
 in place, use 'theseus cluster restore'.
 
-The revision jumps by a billion and all earlier ones are compacted, so that watchers and caches
-start again. Members that are restored one by one from the same state get the same revision.
+The revision jumps to one that is taken from the clock, and all earlier ones are compacted, so that
+watchers and caches start again. Members that are restored one by one must agree on it: without
+--bump-revision, the command then refuses, and prints a value for all of them.
 
 If the archive cannot give the state that you ask for, the command refuses, and names an earlier
 one. If the backup itself lacks something, it writes the result, and exits with 3.` + whenHelp,

@@ -52,7 +52,8 @@ func (c *call) addRestore(flags *pflag.FlagSet) {
 		"clients that watch or cache keys must then be restarted")
 	flags.Func("history", "as --keep-revisions, with `WHICH` old revisions: cluster (those that it had), all or none",
 		c.setHistory)
-	flags.Uint64Var(&c.bump, "bump-revision", 0, "add `N` to the revision, instead of a billion")
+	flags.Uint64Var(&c.bump, "bump-revision", 0, "add `N` to the revision, instead of taking it from the clock; "+
+		"needed to restore one member of several")
 	flags.BoolVar(&c.compacted, "mark-compacted", false, "with --bump-revision, mark all earlier revisions as compacted")
 	flags.BoolVar(&c.informers, "kubernetes", false, "make all clients list again (the default)")
 	flags.BoolVar(&c.noV2, "no-v2", false, "leave out the v2 keys, which etcd 3.6 and later do not accept")
@@ -94,18 +95,24 @@ func (f *restoreFlags) checkRestore() error {
 	return nil
 }
 
-// jump returns what is added to the restored revision. It depends on nothing but the command line, so that members
-// which are restored one by one agree.
+// jump returns what --bump-revision adds to the restored revision. It depends on nothing but the command line, so that
+// members which are restored one by one agree.
 func (f *restoreFlags) jump() int64 {
-	switch {
-	case f.informers:
+	if f.informers && f.bump > 0 {
 		return max(int64(f.bump), backup.KubernetesBump)
-	case f.bump > 0:
-		return int64(f.bump)
-	case f.keepRevisions || f.history != "":
-		return 0
 	}
-	return backup.KubernetesBump
+	return int64(f.bump)
+}
+
+// toClock reports whether the revision is taken from the clock, which is the default.
+func (f *restoreFlags) toClock() bool {
+	return f.bump == 0 && (f.informers || (!f.keepRevisions && f.history == ""))
+}
+
+// oneOfSeveral reports whether other members are restored by other commands.
+func (f *restoreFlags) oneOfSeveral() bool {
+	other := func(e memberurl.Entry) bool { return e.Name != f.name }
+	return f.file == "" && f.name != "" && slices.ContainsFunc(memberurl.Entries(f.members), other)
 }
 
 // made are the members whose data directories are made: all, each in a folder of its own,
@@ -150,9 +157,9 @@ func (c *call) restore(ctx context.Context) error {
 	}
 	at, err := c.rewind(c.withProgress(ctx), backup.RewindOptions{
 		Archive: c.archive, Cluster: c.cluster, To: c.at, Backup: c.id, NoV2: c.noV2, File: c.file, Members: members,
-		History: c.history, QuotaBytes: c.quotaBytes, Jump: c.jump(), AllowStale: c.allowStale,
+		History: c.history, QuotaBytes: c.quotaBytes, Jump: c.jump(), ToClock: c.toClock(), AllowStale: c.allowStale,
 		Approve: func(at backup.Reached, from manifest.Manifest, latest backup.Located) error {
-			state := restored{Reached: at, from: from, latest: latest}
+			state := restored{Reached: at, from: from, latest: latest, pinned: c.at != backup.Point{}}
 			if at.V2 != nil && len(members) > 0 && !c.keepV2 {
 				state.programs = c.programs(ctx)
 			}

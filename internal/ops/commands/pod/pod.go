@@ -21,6 +21,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -30,12 +31,13 @@ import (
 
 	"theseus/config"
 	"theseus/internal/base/lists"
+	"theseus/internal/etcd/memberurl"
 	"theseus/internal/etcd/podhooks"
 	"theseus/internal/ops/client/connect"
 	"theseus/internal/ops/commands/pod/decide"
 	"theseus/internal/ops/data/offline"
-	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/host/bitnami"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/storage/vfs"
 	"theseus/internal/storage/wal"
 )
@@ -124,10 +126,13 @@ func (p *Pod) bootstrap() error {
 	if cfg.WALDir != "" {
 		return errors.New("a start from a snapshot does not support --wal-dir: remove that setting")
 	}
+	other := func(e memberurl.Entry) bool { return e.Name != cfg.Name }
 	err = offline.Restore(p.settings.InitSnapshot, offline.RestoreOptions{
 		DataDir: cfg.ResolvedDataDir(), Name: cfg.Name, Cluster: cfg.ResolvedInitialCluster(),
 		PeerURLs: config.JoinURLs(cfg.AdvertisePeerURLs), Token: cfg.ClusterToken,
-		Bump: rebuild.RevisionGap, // the clients of a lost cluster reconnect, and would miss changes at reused revisions
+		// The clients of a lost cluster reconnect, and would miss changes at reused revisions. Several pods share
+		// nothing but the file, from which they must all derive the same revision.
+		Bump: replica.RevisionGap, ToClock: !slices.ContainsFunc(memberurl.Entries(cfg.ResolvedInitialCluster()), other),
 	})
 	if err != nil {
 		return fmt.Errorf("start from snapshot %s: %w: give every pod the same, complete file", p.settings.InitSnapshot, err)

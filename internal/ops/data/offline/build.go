@@ -21,6 +21,7 @@ import (
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/judge/condition"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/statemachine/lease"
 	"theseus/internal/statemachine/machine"
 	"theseus/internal/statemachine/member"
@@ -294,6 +295,9 @@ func (r *restoring) bumpRevision(b *backend.Backend) error {
 		return fmt.Errorf("read %s: %w", r.from, err)
 	}
 	to := found.revision + int64(r.flags.bump)
+	if r.flags.toClock {
+		to = replica.NextRevision(found.revision, time.Now())
+	}
 	if to <= found.revision {
 		return fmt.Errorf("--bump-revision %d is beyond the largest revision", r.flags.bump)
 	}

@@ -21,6 +21,8 @@ type RestoreOptions struct {
 	// Bump raises the revision by so much and marks all before as compacted: clients that
 	// have seen later revisions than the snapshot's find out. 0: neither.
 	Bump uint64
+	// ToClock makes a Bump go to a revision that no earlier restore has used. Several members would not agree on it.
+	ToClock bool
 	// Term is a Raft term that the old cluster has reached. The member starts above it, and above the snapshot's.
 	Term uint64
 	// Move takes the file for the member, where the file system lets it, and looks at no
@@ -50,7 +52,7 @@ func Restore(file string, o RestoreOptions) error {
 	}
 	t := &tool{name: "theseus offline", stdin: nil, stdout: io.Discard, stderr: io.Discard, fs: vfs.OS, noSync: o.NoSync}
 	return t.restore(file, restoreFlags{dataDir: o.DataDir, name: o.Name, cluster: o.Cluster, token: o.Token, peer: o.PeerURLs,
-		bump: o.Bump, markCompacted: o.Bump > 0, move: o.Move, skipHash: o.Move, change: o.Change, v2: o.V2, onRead: o.OnRead,
+		bump: o.Bump, toClock: o.ToClock, markCompacted: o.Bump > 0, move: o.Move, skipHash: o.Move, change: o.Change, v2: o.V2, onRead: o.OnRead,
 		term: o.Term, keepPin: o.KeepPin})
 }
 

@@ -62,7 +62,7 @@ version, which an older etcd also requires: use ctl downgrade enable on the runn
 	"verify": {`Checks that the WAL, snapshots and database of a stopped member are consistent, without changing
 them. For each problem it prints the file, the offset, the cause and the fix.
 
-etcd's database has no checksums. A value in it that has a sector of zeros is reported as doubtful,
+etcd's database has no checksums. A value whose zeros fit a sector of the file is reported as doubtful,
 unless the log has the same value.`,
 		`UTL verify --data-dir data
 

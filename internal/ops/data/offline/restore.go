@@ -21,7 +21,7 @@ type restoreFlags struct {
 	dataDir, walDir            string
 	name, cluster, token, peer string
 	skipHash, markCompacted    bool
-	keepPin                    bool
+	keepPin, toClock           bool
 	move                       bool // the file is the member's; only for other rooms, as is change
 	change                     func(*backend.Backend) error
 	v2                         []byte

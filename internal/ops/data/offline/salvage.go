@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -21,6 +22,7 @@ import (
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/data/salvage"
 	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/ops/output/human"
 	"theseus/internal/ops/output/progress"
 	"theseus/internal/statemachine/member"
@@ -38,7 +40,7 @@ type salvageFlags struct {
 	snapshots, others          []string
 	archive, cluster, identity string
 	bump                       int64
-	forceNewCluster            bool
+	toClock, forceNewCluster   bool
 	exact, authOff             *consent.Consent
 }
 
@@ -73,8 +75,9 @@ func (t *tool) salvageCommand() *cobra.Command {
 		"If no exact state is complete, take every key that a page, the log or a backup still has; implies --trust-db")
 	f.exact = consent.Flag(flags, "exact", "Take the newest exact state, even if --best-effort would save more")
 	f.authOff = consent.Flag(flags, "allow-auth-off", "Accept a result without authentication, although it was or may have been on")
-	flags.Int64Var(&f.bump, "bump-revision", rebuild.RevisionGap,
-		"How far to raise the revision; 0 keeps the history and reuses the revisions of lost writes")
+	flags.Int64Var(&f.bump, "bump-revision", 0,
+		"How far to raise the revision (default: to one taken from the clock); 0 keeps the history and reuses the revisions of lost writes")
+	cmd.PreRun = func(*cobra.Command, []string) { f.toClock = !flags.Changed("bump-revision") }
 	flags.BoolVar(&f.forceNewCluster, "force-new-cluster", false, "Go on although the cluster has other voters, which are down for good")
 	for _, name := range []string{"data-dir", "output-dir"} {
 		_, _ = cmd.MarkFlagRequired(name), cmd.MarkFlagDirname(name) // fail for unknown flags only
@@ -166,7 +169,7 @@ func (t *tool) checkSalvage(f salvageFlags) error {
 		return badArgs("--best-effort and --ignore-db exclude each other")
 	case f.BestEffort && f.exact.Given():
 		return badArgs("--best-effort and --exact exclude each other")
-	case f.BestEffort && f.bump == 0:
+	case f.BestEffort && f.bump == 0 && !f.toClock:
 		return badArgs("--best-effort must raise the revision, so that clients list their keys again: leave out --bump-revision 0")
 	case f.bump != 0 && (f.bump < minBump || f.bump > maxBump):
 		return badArgs("--bump-revision must be 0, or from %d to %d", minBump, int64(maxBump))
@@ -287,6 +290,9 @@ func (t *tool) salvageInto(ctx context.Context, f salvageFlags, memberDir string
 		return s, err
 	}
 	result.DB.OnRead = progress.Begin(ctx, "building the new data", rebuild.BuildPasses*result.DB.Bytes).Add
+	if f.toClock {
+		f.bump = replica.NextRevision(result.Ceiling.Revision, time.Now()) - result.Ceiling.Revision
+	}
 	dir, built, err := result.BuildAlone(self, f.bump, work)
 	if err != nil {
 		return s, err
@@ -376,7 +382,7 @@ func (t *tool) printSalvaged(f salvageFlags, s salvaged) error {
 	}
 	keys := human.Count(s.Keys, "key")
 	lines := append(s.Lines(), fmt.Sprintf("Salvaged %s at revision %d, from %s.", keys, s.Revision, s.From))
-	if f.bump == 0 {
+	if f.bump == 0 && !f.toClock {
 		lines = append(lines, "Revisions of lost writes are used again: restart every client that watches or caches keys.")
 	} else {
 		lines = append(lines, fmt.Sprintf("The member starts at revision %d, with all earlier ones compacted.", s.StartRevision))

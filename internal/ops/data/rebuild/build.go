@@ -16,6 +16,7 @@ import (
 	"theseus/internal/etcd/raftpb"
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/judge/condition"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/statemachine/lease"
 	"theseus/internal/statemachine/machine"
 	"theseus/internal/statemachine/member"
@@ -31,12 +32,10 @@ import (
 // have been further.
 const (
 	// TermGap makes every log of the new generation newer than every log of the old one.
-	TermGap = 1_000_000
+	TermGap = replica.TermGap
 	// indexGap keeps old auth tokens in the past. A token names the index that created it, and a
 	// member waits until it has applied that index before it rejects the token.
 	indexGap = 1_000_000_000
-	// RevisionGap is the usual distance for [Target.BumpTo]: a week at 1,650 writes a second.
-	RevisionGap = 1_000_000_000
 )
 
 // Target describes the new generation.
@@ -48,7 +47,7 @@ type Target struct {
 	Retired []uint64
 	// Term and Index are the highest that the old generation is known to have reached.
 	Term, Index uint64
-	// BumpTo, unless 0, becomes the revision, and all earlier revisions are compacted.
+	// BumpTo, unless 0, becomes the revision, and all earlier revisions are compacted. See [replica.NextRevision].
 	BumpTo int64
 	// PinTTL is the TTL of the version pin in seconds; 0 means no pin.
 	PinTTL int64

@@ -12,6 +12,7 @@ import (
 
 	"theseus/internal/etcd/raftpb"
 	"theseus/internal/etcd/version"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/statemachine/machine"
 	"theseus/internal/statemachine/member"
 	"theseus/internal/statemachine/rules"
@@ -22,20 +23,7 @@ import (
 )
 
 // Log describes a member's Raft log.
-type Log struct {
-	ClusterID, MemberID uint64
-	Term                uint64 // the highest that the member has seen
-	LastTerm, LastIndex uint64 // of the last entry
-	Commit              uint64 // the last entry that the member knew to be committed
-	Unused              bool   // it is as Build writes it: one snapshot, and no entry
-	NoCommit            bool   // it has one snapshot too, and no entry after that is known to be committed
-	Reconfiguring       bool   // an entry beyond Commit changes the membership
-}
-
-// Compare orders logs as a Raft election does: by the term of the last entry, then by its index.
-func (l Log) Compare(other Log) int {
-	return cmp.Or(cmp.Compare(l.LastTerm, other.LastTerm), cmp.Compare(l.LastIndex, other.LastIndex))
-}
+type Log = replica.Log
 
 // ReplayOptions are the settings that decide what an entry does.
 type ReplayOptions struct {
@@ -144,8 +132,8 @@ type eachEntry func(f func(raftpb.Entry) error) error
 func replayLog(
 	ctx context.Context, m *machine.Machine, path string, each eachEntry, commit uint64, last machine.Position,
 ) (*Database, error) {
-	var history History
-	var committed []EntrySum
+	var history replica.History
+	var committed []replica.EntrySum
 	var batch []raftpb.Entry
 	var bytes int
 	flush := func() error {
@@ -155,7 +143,7 @@ func replayLog(
 	}
 	next := func(e raftpb.Entry) (err error) {
 		if e.Index <= commit {
-			committed = append(committed, EntrySum{Term: e.Term, Sum: crc32.ChecksumIEEE(e.Data)})
+			committed = append(committed, replica.EntrySum{Term: e.Term, Sum: crc32.ChecksumIEEE(e.Data)})
 		}
 		if e.Index == commit+1 || len(batch) == batchEntries || bytes >= batchBytes {
 			err = flush()

@@ -12,6 +12,7 @@ import (
 
 	"theseus/internal/etcd/api"
 	"theseus/internal/etcd/version"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/statemachine/auth"
 	"theseus/internal/statemachine/machine"
 	"theseus/internal/statemachine/member"
@@ -46,10 +47,12 @@ type State struct {
 // Database is a closed database file with no log left to apply.
 type Database struct {
 	State
-	Bytes   int64   // of the file
-	InUse   int64   // about Bytes without the free pages
-	Warning string  // for the operator, from whoever made the file
-	History History // only from Replay
+	Bytes   int64  // of the file
+	InUse   int64  // about Bytes without the free pages
+	Warning string // for the operator, from whoever made the file
+
+	History replica.History // only from Replay
+	Values  replica.Values  // only from Compare
 
 	// ShortenedLeases counts the leases whose TTL an archive lacked. LeasesKnownAt is the last revision without any.
 	ShortenedLeases int
@@ -58,8 +61,9 @@ type Database struct {
 	NoChecksums bool
 	Suspects    []Suspect
 
-	path string
-	v2   []byte // the v2 store as JSON, or nil
+	path      string
+	compacted int64
+	v2        []byte // the v2 store as JSON, or nil
 	// OnRead, if set, hears of the bytes that [Build] reads: about BuildPasses times the file.
 	OnRead func(bytes int64)
 }
@@ -125,7 +129,7 @@ func (db *Database) Amend(change func(*backend.Backend) error) error {
 		}
 		changed := describe(db.path, m)
 		db.State = changed.State
-		db.InUse = changed.InUse
+		db.InUse, db.compacted = changed.InUse, changed.compacted
 		db.History, err = sampleHistory(m.KV(), db.History.Commit, nil)
 		return err
 	})
@@ -171,7 +175,7 @@ func describe(path string, m *machine.Machine) *Database {
 		Members: members.Members(), Removed: members.RemovedIDs(), HasV2: members.V2().HasUserContent(),
 	}}
 	db.InUse = m.Space().InUse
-	db.Revision, _ = m.KV().Revision()
+	db.Revision, db.compacted = m.KV().Revision()
 	db.AuthRevision, db.AuthEnabled = m.Auth().Revision(), m.Auth().Enabled()
 	v2Auth, _ := members.V2().Get(v2store.AuthEnabledPath)
 	db.V2Auth = v2Auth == "true"
@@ -189,6 +193,12 @@ func describe(path string, m *machine.Machine) *Database {
 		db.Keys--
 	}
 	return db
+}
+
+// sampleHistory describes the committed entries, and the store that has applied them.
+func sampleHistory(kv *mvcc.Store, commit uint64, committed []replica.EntrySum) (replica.History, error) {
+	revision, _ := kv.Revision()
+	return replica.SampleHistory(commit, committed, revision, func(f func(*mvccpb.KeyValue)) error { return eachKey(kv, f) })
 }
 
 // pageKeys is how many keys are read at a time.

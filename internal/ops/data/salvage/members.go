@@ -12,6 +12,7 @@ import (
 	"theseus/internal/etcd/raftpb"
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/data/salvage/merge"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/statemachine/machine"
 	"theseus/internal/storage/wal"
 )
@@ -24,6 +25,8 @@ type Ranked struct {
 	Records, Entries int
 	// Last is the position of its last readable entry, or of its database.
 	Last machine.Position
+	// Revision is that of the newest put that can be read in its database.
+	Revision int64
 }
 
 // IsEmpty reports whether nothing is left that a client has written.
@@ -75,6 +78,7 @@ func survey(ctx context.Context, m Member) (s *surveyed, err error) {
 		return nil, err
 	}
 	s.Ranked = Ranked{Member: m, ID: s.owner.NodeID, Records: s.outline.Records(), Entries: len(s.log.Entries), Last: lastEntry(s.log)}
+	s.Revision = s.outline.Newest()
 	if s.Entries == 0 {
 		s.Last = stored
 	}
@@ -107,7 +111,7 @@ func storedPosition(m Member) (at machine.Position, err error) {
 func takeHistory(members []*surveyed) (group, rest []*surveyed, err error) {
 	group, rest = []*surveyed{members[0]}, slices.Clone(members[1:])
 	for i := 0; i < len(rest); i++ {
-		kinship := rebuild.Unknown
+		kinship := replica.Unknown
 		for _, in := range group {
 			k, err := relate(in, rest[i])
 			if err != nil {
@@ -115,7 +119,7 @@ func takeHistory(members []*surveyed) (group, rest []*surveyed, err error) {
 			}
 			kinship = max(kinship, k) // one contradiction is enough
 		}
-		if kinship == rebuild.Shared || (kinship == rebuild.Unknown && rest[i].IsEmpty()) {
+		if kinship == replica.Shared || (kinship == replica.Unknown && rest[i].IsEmpty()) {
 			group = append(group, rest[i])
 			rest = slices.Delete(rest, i, i+1)
 			i = -1
@@ -125,27 +129,27 @@ func takeHistory(members []*surveyed) (group, rest []*surveyed, err error) {
 }
 
 // relate compares two members by their logs, by their records, and by the records of one with the log of the other.
-func relate(a, b *surveyed) (rebuild.Kinship, error) {
+func relate(a, b *surveyed) (replica.Kinship, error) {
 	otherCluster := a.owner.ClusterID != b.owner.ClusterID && a.owner.ClusterID != 0 && b.owner.ClusterID != 0
 	rebuilt := a.Last.Term > 0 && b.Last.Term > 0 && (rebuild.Separates(a.Last, b.Last) || rebuild.Separates(b.Last, a.Last))
 	if otherCluster || rebuilt {
-		return rebuild.Diverged, nil
+		return replica.Diverged, nil
 	}
-	if kinship, err := relateLogs(a.log, b.log); err != nil || kinship != rebuild.Unknown {
+	if kinship, err := relateLogs(a.log, b.log); err != nil || kinship != replica.Unknown {
 		return kinship, err
 	}
 	switch records := a.outline.Compare(&b.outline); {
 	case records.Forked:
-		return rebuild.Diverged, nil
+		return replica.Diverged, nil
 	case records.Shared > 0:
-		return rebuild.Shared, nil
+		return replica.Shared, nil
 	}
 	for _, pair := range [][2]*surveyed{{a, b}, {b, a}} {
 		if logged, err := sharePuts(pair[0].log, &pair[1].outline); err != nil || logged {
-			return rebuild.Shared, err
+			return replica.Shared, err
 		}
 	}
-	return rebuild.Unknown, nil
+	return replica.Unknown, nil
 }
 
 // sampledEntries is how many entries with a request two logs are compared by.
@@ -153,7 +157,7 @@ const sampledEntries = 16
 
 // relateLogs looks at the indexes that two logs have. Members that were started empty repeat the terms and the
 // indexes of the old cluster, but not its requests, which carry the time.
-func relateLogs(a, b *wal.Remains) (rebuild.Kinship, error) {
+func relateLogs(a, b *wal.Remains) (replica.Kinship, error) {
 	equal := 0
 	for _, ours := range slices.Backward(a.Entries) {
 		at, found := b.Find(ours.Index)
@@ -162,7 +166,7 @@ func relateLogs(a, b *wal.Remains) (rebuild.Kinship, error) {
 		}
 		theirs := b.Entries[at]
 		if ours.Term != theirs.Term && ours.Committed && theirs.Committed {
-			return rebuild.Diverged, nil
+			return replica.Diverged, nil
 		}
 		if ours.Term != theirs.Term || ours.Term == bootstrapTerm || equal == sampledEntries {
 			continue
@@ -170,16 +174,16 @@ func relateLogs(a, b *wal.Remains) (rebuild.Kinship, error) {
 		x, ourErr := loadOne(a, ours)
 		y, theirErr := loadOne(b, theirs)
 		if err := errors.Join(ourErr, theirErr); err != nil || !bytes.Equal(x.Data, y.Data) {
-			return rebuild.Diverged, err
+			return replica.Diverged, err
 		}
 		if len(x.Data) > 0 {
 			equal++
 		}
 	}
 	if equal > 0 {
-		return rebuild.Shared, nil
+		return replica.Shared, nil
 	}
-	return rebuild.Unknown, nil
+	return replica.Unknown, nil
 }
 
 func loadOne(log *wal.Remains, e wal.Remnant) (entry raftpb.Entry, err error) {

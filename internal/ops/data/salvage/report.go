@@ -10,6 +10,7 @@ import (
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/data/salvage/merge"
 	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/ops/output/human"
 	"theseus/internal/storage/wal"
 )
@@ -151,7 +152,7 @@ func (r *run) losses(s *state) (lost []string, readable bool, err error) {
 	reached := r.reached()
 	rebuilt := r.rebuiltSince(s)
 	if s.Final { // the archive's changes go on across a recovery that has kept the revisions
-		rebuilt = rebuilt && reached-s.db.Revision >= rebuild.RevisionGap
+		rebuilt = rebuilt && reached-s.db.Revision >= replica.RevisionGap
 	}
 	switch {
 	case rebuilt:

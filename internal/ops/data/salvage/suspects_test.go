@@ -55,7 +55,10 @@ func TestZeroedValues(t *testing.T) {
 			t.Errorf("verify exits with %d:\n%s", code, stdout)
 		}
 	}
-	if code, stdout, _ := runOffline("verify", "--data-dir", dirOf(intact), "--trust-db"); code != 0 || !strings.Contains(stdout, "not checked:") {
+	if code, stdout, _ := runOffline("verify", "--data-dir", dirOf(intact)); code != 0 {
+		t.Errorf("on intact data, verify exits with %d:\n%s", code, stdout)
+	}
+	if code, stdout, _ := runOffline("verify", "--data-dir", dirOf(sector), "--trust-db"); code != 0 || !strings.Contains(stdout, "not checked:") {
 		t.Errorf("verify --trust-db exits with %d:\n%s", code, stdout)
 	}
 
@@ -64,13 +67,15 @@ func TestZeroedValues(t *testing.T) {
 		backup           bool
 		mended, doubtful []string
 	}{
-		"alone":                    {own: sector, other: files{}, doubtful: []string{"old zeros", "text"}},
+		"alone":                    {own: sector, other: files{}, doubtful: []string{"text"}},
 		"the members agree":        {own: intact, other: intact},
 		"the other is worse":       {own: intact, other: page},
 		"a sector":                 {own: sector, other: intact, mended: []string{"text"}},
 		"a page":                   {own: page, other: intact, mended: []string{"text"}},
 		"each has lost a part":     {own: page, other: sector, mended: []string{"text"}},
-		"a backup confirms no one": {own: sector, other: intact, backup: true, mended: []string{"text"}, doubtful: []string{"old zeros"}},
+		"a backup mends":           {own: sector, other: intact, backup: true, mended: []string{"text"}},
+		"a backup confirms no one": {own: sector, other: sector, backup: true, doubtful: []string{"text"}},
+		"intact and alone":         {own: intact, other: files{}},
 	} {
 		dir := dirOf(c.own)
 		_, db, err := salvage.Replay(t.Context(), dir, rebuild.ReplayOptions{})
@@ -90,7 +95,7 @@ func TestZeroedValues(t *testing.T) {
 	}
 
 	out := filepath.Join(t.TempDir(), "out")
-	runSalvage(t, dirOf(page), out, "--trust-db").ends(t, "unknown", 4).expect(t, 3, 3, "2 keys may be damaged")
+	runSalvage(t, dirOf(page), out, "--trust-db").ends(t, "unknown", 4).expect(t, 3, 3, "1 key may be damaged")
 	o := runSalvage(t, dirOf(page), out, "--trust-db", "--other-data-dir", dirOf(intact)).ends(t, "complete", 0)
 	if string(o.keys["text"].GetValue()) != values["text"] {
 		t.Error("the salvage has not taken the better copy")

@@ -137,6 +137,9 @@ func (o outage) rebuild(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	for _, warning := range up.Warnings {
+		o.show.Note("warning: %s", warning)
+	}
 	text := fmt.Sprintf("%s from %s at revision %d", human.Count(up.Keys, "key"), up.Source, up.Revision)
 	return text, saveNote(o.log, recordStaged, up)
 }

@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"theseus/internal/base/advice"
 	"theseus/internal/base/lists"
@@ -15,6 +17,7 @@ import (
 	"theseus/internal/etcd/facts"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/run/display"
 	"theseus/internal/ops/run/health"
@@ -380,8 +383,9 @@ func (r *backPlanner) restoreText(ctx context.Context, views []view, name string
 			archiveID = id
 		}
 	}
-	peers, initial := map[string]string{}, []string(nil)
+	peers, initial, reached := map[string]string{}, []string(nil), int64(0)
 	for _, v := range views {
+		reached = max(reached, v.Revision)
 		for _, p := range v.Sees {
 			if _, ok := peers[p.Name]; !ok && p.Name != "" {
 				peers[p.Name] = strings.Join(p.Peers, ",")
@@ -392,6 +396,7 @@ func (r *backPlanner) restoreText(ctx context.Context, views []view, name string
 		}
 	}
 	slices.Sort(initial)
+	bump := strconv.FormatInt(replica.NextRevision(reached, time.Now())-reached, 10) // or watchers would miss changes
 	lines := []string{name + " is to restore the backup, which loses all later writes. To do that, stop all members and run on their hosts:"}
 	for _, name := range r.fleet.names {
 		dir := "DIR"
@@ -401,7 +406,8 @@ func (r *backPlanner) restoreText(ctx context.Context, views []view, name string
 		if archiveID != "" { // the snapshot file is encrypted, is in a bucket, or lacks the v2 keys
 			words := []string{"theseus", "backup", "restore",
 				"--archive", r.fleet.inv.Backup.Archive, "--cluster", r.fleet.inv.Cluster, "--id", archiveID,
-				"--name", name, "--initial-cluster", strings.Join(initial, ","), "--data-dir", dir + ".restored"}
+				"--name", name, "--initial-cluster", strings.Join(initial, ","), "--data-dir", dir + ".restored",
+				"--bump-revision", bump, "--mark-compacted"}
 			if keys.Enabled() {
 				words = append(words, "--identity", cmp.Or(keys.Identity, "KEY-FILE"))
 			}
@@ -411,7 +417,7 @@ func (r *backPlanner) restoreText(ctx context.Context, views []view, name string
 		lines = append(lines, shellquote.Join("theseus", "offline", "snapshot", "restore", file,
 			"--name", name, "--initial-cluster", strings.Join(initial, ","),
 			"--initial-advertise-peer-urls", peers[name], "--data-dir", dir+".restored",
-			"--bump-revision", "1000000000", "--mark-compacted")) // or watchers would miss changes
+			"--bump-revision", bump, "--mark-compacted"))
 	}
 	lines = append(lines, "then move each data directory aside, rename the restored directory to take its place, "+
 		"and start the old version")

@@ -9,12 +9,12 @@ import (
 
 	"theseus/internal/base/advice"
 	"theseus/internal/base/lists"
-	"theseus/internal/etcd/facts"
 	"theseus/internal/etcd/hexid"
 	"theseus/internal/etcd/memberurl"
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/judge/condition"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/output/human"
@@ -29,37 +29,46 @@ type site struct {
 	fault error             // why it could not be read
 }
 
-// newest returns the site whose log has every acknowledged write. Each is in the logs of a quorum, so the newest
-// log of any quorum has them all.
-func newest(sites []site) (site, error) {
+// replayed returns the data of the sites that could be read.
+func replayed(sites []site) []rebuild.Replayed {
 	read := lists.Filter(sites, func(s site) bool { return s.db != nil })
-	faults := errors.Join(lists.Map(sites, func(s site) error { return s.fault })...)
-	if len(read) == 0 {
-		return site{}, fmt.Errorf("no member's data can be read: %w", faults)
-	}
-	best := slices.MaxFunc(read, func(a, b site) int { return a.log.Compare(b.log) })
-	voters := member.IDs(member.Voters(best.db.Members))
-	var found []uint64
-	for _, s := range read {
-		if s.differsFrom(best) {
-			return best, verdict.Refuse(advice.Action("replace the member whose data is wrong"),
-				"%s and %s have different data", s.Name, best.Name)
-		}
-		if slices.Contains(voters, s.log.MemberID) {
-			found = lists.AppendNew(found, s.log.MemberID)
-		}
-	}
-	if len(found) < facts.Quorum(len(voters)) {
-		few := fmt.Errorf("the data of only %d of %d voters can be read, so writes may be missing", len(found), len(voters))
-		return best, errors.Join(few, faults)
-	}
-	return best, nil
+	return lists.Map(read, func(s site) rebuild.Replayed { return rebuild.Replayed{Name: s.Name, Log: s.log, DB: s.db} })
 }
 
-func (s site) differsFrom(other site) bool {
-	level := s.log.Compare(other.log) == 0
-	return s.log.ClusterID != other.log.ClusterID || s.db.History.Compare(other.db.History) == rebuild.Diverged ||
-		(level && (s.db.Revision != other.db.Revision || s.db.Keys != other.db.Keys))
+// source is the site to rebuild from.
+type source struct {
+	site
+	warnings []string // about the copies that were outvoted
+}
+
+// choose returns the site whose data has every acknowledged write. An upgrade gives up nothing, so whatever needs the
+// operator's choice is left to a recovery.
+func choose(sites []site) (source, error) {
+	faults := errors.Join(lists.Map(sites, func(s site) error { return s.fault })...)
+	all := lists.Map(replayed(sites), rebuild.Replayed.Copy)
+	anyLed := slices.ContainsFunc(all, func(c replica.Copy) bool { return !c.NeverLed() })
+	for i := range all {
+		c := &all[i]
+		c.Live = sites[slices.Index(names(sites), c.Name)].Active()
+		if anyLed && c.NeverLed() {
+			c.Doubt = "it has never had a leader, as when it was started empty"
+			faults = errors.Join(faults, errors.New(c.Name+": "+c.Doubt))
+		}
+	}
+	c := replica.Choose(all)
+	best := lists.First(sites, func(s site) bool { return s.Name == c.Source })
+	switch {
+	case c.Source == "":
+		return source{}, fmt.Errorf("no member's data can be read: %w", faults)
+	case c.Conflict != "":
+		return source{}, verdict.No(c.Conflict, advice.Or(
+			advice.Stepsf("find out which data is right, and keep it with %s", advice.ClusterCommand(advice.Inventory, "recover", "--from", "NAME")),
+			advice.Stepsf("restore a backup with %s", advice.ClusterCommand(advice.Inventory, "restore", "--at", "TIME"))))
+	case !c.Complete:
+		few := fmt.Errorf("the data of only %d of %d voters can be used, so writes may be missing", c.Read, len(member.Voters(best.db.Members)))
+		return source{}, errors.Join(few, faults)
+	}
+	return source{best, c.Warnings()}, nil
 }
 
 // is reports whether the site has a member.

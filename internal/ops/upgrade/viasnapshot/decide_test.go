@@ -8,6 +8,7 @@ import (
 
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/data/rebuild"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/statemachine/member"
 )
 
@@ -19,6 +20,7 @@ func three(ends ...uint64) (sites []site) {
 		if end > 0 {
 			s = site{log: rebuild.Log{MemberID: uint64(i + 1), LastTerm: 2, LastIndex: end},
 				db: &rebuild.Database{State: rebuild.State{Members: members, Revision: int64(end)}}}
+			s.db.History = replica.History{Commit: 5, Entries: []replica.EntrySum{{Term: 2, Sum: 1}}}
 		}
 		s.Name = fmt.Sprint("m", i+1)
 		s.Settings.Name = s.Name
@@ -36,10 +38,13 @@ func expect(t *testing.T, err error, want string) {
 }
 
 func TestNewestHasEveryWrite(t *testing.T) {
-	laterTerm, differs, learner := three(9, 7, 7), three(7, 7, 7), three(7, 0, 7)
+	laterTerm, differs, learner := three(9, 7, 7), three(7, 7, 7), three(0, 0, 7)
 	laterTerm[2].log.LastTerm = 3
-	differs[1].db.Revision++
-	learner[0].db.Members[2].IsLearner = true
+	differs[0].db.Revision++
+	learner[2].db.Members[2].IsLearner = true
+	emptied, tie := three(0, 7, 3), three(7, 7, 0)
+	emptied[2].log.LastTerm = 1
+	tie[0].db.Revision++
 	for name, c := range map[string]struct {
 		sites         []site
 		want, refusal string
@@ -48,12 +53,14 @@ func TestNewestHasEveryWrite(t *testing.T) {
 		"the term comes first":     {sites: laterTerm, want: "m3"},
 		"a quorum is enough":       {sites: three(0, 7, 8), want: "m3"},
 		"a minority is not":        {sites: three(0, 7, 0), refusal: "only 1 of 3 voters"},
-		"a learner does not count": {sites: learner, refusal: "only 1 of 2 voters"},
+		"a learner does not count": {sites: learner, refusal: "only 0 of 2 voters"},
 		"no data":                  {sites: three(0, 0, 0), refusal: "damaged"},
-		"one log, different data":  {sites: differs, refusal: "different data"},
+		"nor an emptied member":    {sites: emptied, refusal: "only 1 of 3 voters"},
+		"the majority decides":     {sites: differs, want: "m2"},
+		"no majority":              {sites: tie, refusal: "different data"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got, err := newest(c.sites)
+			got, err := choose(c.sites)
 			if expect(t, err, c.refusal); err == nil && got.Name != c.want {
 				t.Errorf("the source is %s, want %s", got.Name, c.want)
 			}

@@ -22,6 +22,7 @@ type Machine interface {
 	// WriteTrial makes dir a small data directory, with which to try an upload.
 	WriteTrial(dir string) error
 	Replay(ctx context.Context, dir string, o rebuild.ReplayOptions) (rebuild.Log, *rebuild.Database, error)
+	Compare(ctx context.Context, all []rebuild.Replayed) error
 	AuthUse(db *rebuild.Database) (rebuild.AuthUse, error)
 	Build(db *rebuild.Database, t rebuild.Target, out string) (rebuild.Result, error)
 	NewMemberID() uint64
@@ -50,6 +51,10 @@ func (local) WriteTrial(dir string) error {
 
 func (local) Replay(ctx context.Context, dir string, o rebuild.ReplayOptions) (rebuild.Log, *rebuild.Database, error) {
 	return salvage.Replay(ctx, dir, o)
+}
+
+func (local) Compare(ctx context.Context, all []rebuild.Replayed) error {
+	return rebuild.Compare(ctx, all)
 }
 
 func (local) AuthUse(db *rebuild.Database) (rebuild.AuthUse, error) { return db.AuthUse() }

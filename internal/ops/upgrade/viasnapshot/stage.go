@@ -48,6 +48,8 @@ type Staged struct {
 	Source  string            `json:"source"` // the member that it is from
 	Cluster hexid.ID          `json:"clusterID"`
 	Members map[string]Member `json:"members"`
+	// Warnings name the members whose data the others have outvoted.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Member is one member's part of an upload.
@@ -93,15 +95,17 @@ func (j Job) withRoom(ctx context.Context, use func(sites []site, work string) e
 // nothing, and the members may be running.
 func (j Job) Examine(ctx context.Context, views []facts.Member) (lines []string, err error) {
 	err = j.withRoom(ctx, func(sites []site, work string) error {
-		db, err := j.sample(ctx, sites, views, work)
+		from, err := j.sample(ctx, sites, views, work)
 		if err != nil {
 			return err
 		}
+		db := from.db
 		if _, err := j.prepare(sites, db); err != nil {
 			return err
 		}
 		use, err := j.machine().AuthUse(db)
 		lines = changes(db, use, j.Etcd, smallestQuota(sites, j.Etcd))
+		lines = append(lines, lists.Map(from.warnings, func(text string) string { return "warning: " + text })...)
 		return err
 	})
 	return lines, err
@@ -109,28 +113,27 @@ func (j Job) Examine(ctx context.Context, views []facts.Member) (lines []string,
 
 // sample returns the present data. The files of a cluster that takes writes would be copied torn, so its leader is
 // asked for a snapshot.
-func (j Job) sample(ctx context.Context, sites []site, views []facts.Member, work string) (*rebuild.Database, error) {
+func (j Job) sample(ctx context.Context, sites []site, views []facts.Member, work string) (source, error) {
 	leader, led := facts.Leader(views)
 	if !led {
-		from, err := j.readNewest(ctx, sites, work)
-		return from.db, err
+		return j.readSource(ctx, sites, work)
 	}
 	for i, s := range sites {
 		sites[i].log.MemberID = facts.Named(views, s.Name).ID
 	}
 	file := filepath.Join(work, "snapshot")
 	if err := j.download(ctx, leader, file); err != nil {
-		return nil, fmt.Errorf("read a snapshot of %s: %w", leader.Name, err)
+		return source{}, fmt.Errorf("read a snapshot of %s: %w", leader.Name, err)
 	}
 	db, err := rebuild.FromSnapshot(file, nil)
 	if err != nil {
-		return nil, err
+		return source{}, err
 	}
 	// The list in the database of etcd 3.5 or older may be outdated.
 	db.Members = lists.Map(leader.Sees, func(p facts.Peer) member.Member {
 		return member.Member{ID: p.ID, Name: p.Name, PeerURLs: p.Peers, IsLearner: p.Learner}
 	})
-	return db, nil
+	return source{site: site{db: db}}, nil
 }
 
 func (j Job) download(ctx context.Context, from facts.Member, file string) error {
@@ -198,8 +201,8 @@ func (j Job) eachDir(ctx context.Context, members []string, f func(name string, 
 	})
 }
 
-// readNewest copies the data of all sites to work, applies their logs, and returns the site with the newest.
-func (j Job) readNewest(ctx context.Context, sites []site, work string) (site, error) {
+// readSource copies the data of all sites to work, applies their logs, and chooses the one to rebuild from.
+func (j Job) readSource(ctx context.Context, sites []site, work string) (source, error) {
 	releases := map[string]version.Version{}
 	for _, s := range sites {
 		releases[s.Settings.Name] = j.Runs[s.Name]
@@ -215,10 +218,10 @@ func (j Job) readNewest(ctx context.Context, sites []site, work string) (site, e
 			s.fault = fmt.Errorf("%s: %w", s.Name, err)
 		}
 	})
-	if ctx.Err() != nil {
-		return site{}, context.Cause(ctx)
+	if err := cmp.Or(context.Cause(ctx), j.machine().Compare(ctx, replayed(sites))); err != nil {
+		return source{}, err
 	}
-	return newest(sites)
+	return choose(sites)
 }
 
 // read copies a site's data to local, and applies its log there.
@@ -251,14 +254,15 @@ func (j Job) Stage(ctx context.Context, reached int64) (up Staged, err error) {
 		if i := slices.IndexFunc(sites, func(s site) bool { return s.Active() || s.Locked }); i >= 0 {
 			return runsAgain(sites[i].Name)
 		}
-		from, err := j.readNewest(ctx, sites, work)
+		from, err := j.readSource(ctx, sites, work)
 		if err != nil {
 			return err
 		}
 		if from.db.Revision < reached {
 			return fmt.Errorf("the newest data ends at revision %d, but the cluster had reached %d", from.db.Revision, reached)
 		}
-		up, err = j.upload(ctx, sites, from, filepath.Join(work, "new"))
+		up, err = j.upload(ctx, sites, from.site, filepath.Join(work, "new"))
+		up.Warnings = from.warnings
 		return err
 	})
 	return up, err

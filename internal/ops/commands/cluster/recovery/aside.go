@@ -54,7 +54,7 @@ func (j *restoreJob) readAside(ctx context.Context, env *frame.Env, work string)
 		return choice{}, verdict.Refuse(advice.Action("give --undo the name that the restore has printed"),
 			"no reachable member has data in .theseus-aside-%s in its data directory", j.undo)
 	}
-	if err := readData(ctx, env, sites, work, everyone); err != nil {
+	if err := readSources(ctx, env, sites, work); err != nil {
 		return choice{}, err
 	}
 	c, err := choose(sites, j.from, nil, j.command(env))
@@ -83,6 +83,10 @@ func asideOrigin(label string, c choice) origin {
 		Term: d.Term, Auth: survey.AuthOf(d.AuthEnabled), Members: d.Members, MostBytes: d.DB.InUse, Doubtful: d.doubtful(),
 		Title: fmt.Sprintf("the data that %s set aside on %s", label, c.Source.Name),
 		Notes: []string{describeState(d.Keys, logModified, c.Source.Usage.Written)},
+	}
+	o.Warnings = c.Best.Warnings()
+	if c.Best.Conflict != "" {
+		o.warn("%s; only the data of %s is used", c.Best.Conflict, c.Source.Name)
 	}
 	if !c.Complete {
 		o.warn("the data of %s may lack the last writes before that restore", c.Source.Name)

@@ -14,18 +14,21 @@ import (
 // continue the intact survivor's database, as it would a backup.
 //
 // This is an improvement on a recovery that can go ahead anyway. So it changes sites only if the result is verified
-// or accepted with --best-effort, is newer than the survivor and has the survivor's history. A failure is no error: it is
+// or accepted with --best-effort, is newer than the survivor and has the survivor's history, and
+// the operator has not named the survivor. A failure is no error: it is
 // kept in NotSalvaged. The plan asks before it gives up what that member, or one marked with HasMore, may have.
 func (j *recoverJob) salvageNewer(ctx context.Context, env *frame.Env, sites []site, work string, newest locator) error {
 	command := j.command(env)
 	damaged := names(lists.Filter(sites, func(s site) bool { return s.Fault != "" }))
-	before, err := choose(sites, "", nil, command)
-	if len(damaged) == 0 || err != nil || before.Complete || before.Startable != nil {
+	before, err := choose(sites, j.from, nil, command)
+	if len(damaged) == 0 || err != nil || before.Best.Complete {
 		return nil //nolint:nilerr // the plan chooses again, and reports that refusal
 	}
 	survivor := before.Source.Data
 	trial := slices.Clone(sites)
-	if err := j.salvageSome(ctx, env, trial, damaged, work, newest, before.Source.asSource()); err != nil {
+	every := *j
+	every.from = "" // it names the survivor, not a history to salvage
+	if err := every.salvageSome(ctx, env, trial, damaged, work, newest, before.Source.asSource()); err != nil {
 		for i := range sites {
 			if sites[i].Fault != "" {
 				sites[i].NotSalvaged = err
@@ -37,6 +40,9 @@ func (j *recoverJob) salvageNewer(ctx context.Context, env *frame.Env, sites []s
 		if s.isSalvaged() && s.Data.ClusterID == survivor.ClusterID {
 			sites[i].compareSalvage(s.Data, survivor)
 		}
+	}
+	if j.from != "" {
+		return nil
 	}
 	after, err := choose(trial, "", nil, command)
 	if err != nil || after.Source.Data.Compare(survivor.Log) <= 0 || after.Source.Data.Revision < survivor.Revision {

@@ -19,7 +19,7 @@ func TestAFailedSalvageOfNewerDataNamesItsCause(t *testing.T) {
 	if err := new(recoverJob).salvageNewer(t.Context(), env, sites, t.TempDir(), noArchive); err != nil {
 		t.Fatalf("the survivor is blocked: %v", err)
 	}
-	for _, text := range []string{avoidable(sites, choice{Source: &sites[0]}, "", command).Why, lessThanPlanned(sites)} {
+	for _, text := range []string{avoidable(sites, choice{Source: &sites[0]}, nil, command)[0].Why, lessThanPlanned(sites)} {
 		if !strings.Contains(text, "m2 could not be salvaged") || !strings.Contains(text, "the working copies need") {
 			t.Errorf("the cause is missing in %q", text)
 		}

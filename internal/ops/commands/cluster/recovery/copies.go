@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"theseus/internal/base/lists"
 	"theseus/internal/base/shellquote"
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/client/remote"
@@ -27,6 +28,14 @@ const liveCopies = 2
 // examine reads the data of the reachable sites that are wanted, and keeps no copy.
 func examine(ctx context.Context, env *frame.Env, sites []site, wanted func(site) bool) error {
 	return withWork(env, func(work string) error { return readData(ctx, env, sites, work, wanted) })
+}
+
+// readSources is [readData] for a command that chooses among all members, whose values it also compares.
+func readSources(ctx context.Context, env *frame.Env, sites []site, work string) error {
+	if err := readData(ctx, env, sites, work, everyone); err != nil {
+		return err
+	}
+	return tools(env).Compare(ctx, lists.Map(withData(sites), site.replayed))
 }
 
 func everyone(site) bool { return true }

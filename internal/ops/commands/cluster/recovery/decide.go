@@ -16,6 +16,7 @@ import (
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/hostdata"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/output/human"
 	"theseus/internal/statemachine/member"
@@ -43,6 +44,7 @@ type site struct {
 	Compared   bool     // they were salvaged together with the survivor's data
 	HasMore    bool     // they have readable writes or better values that the survivor lacks
 	Mended     []string // the keys in Data that have got their values from a better copy
+	Readable   int64    // the highest revision in its damaged database, if a restore has looked for it
 	// NotSalvaged is why its log could not be tried on the survivor's data, such as a full local disk.
 	NotSalvaged error
 	// Disputed are the keys whose values are in doubt, by the salvage of its data together with the survivor's.
@@ -81,7 +83,24 @@ func (s *site) suspect() string {
 // bootstrap a cluster.
 func (s *site) blank() bool {
 	hasKeys := s.isSalvaged() && s.Data.Salvaged.BestEffort // although its terms may be lost
-	return !s.Usage.Exists || (s.Data != nil && s.Data.LastTerm <= 1 && !hasKeys)
+	return !s.Usage.Exists || (s.Data != nil && s.Data.NeverLed() && !hasKeys)
+}
+
+func withData(sites []site) []site {
+	return lists.Filter(sites, func(s site) bool { return s.Data != nil })
+}
+
+func (s site) replayed() rebuild.Replayed {
+	return rebuild.Replayed{Name: s.Name, Log: s.Data.Log, DB: s.Data.DB}
+}
+
+// copy describes a member's data for the rules of package replica.
+func (s site) copy() replica.Copy {
+	r, db := s.replayed(), *s.Data.DB
+	db.State, r.DB = s.Data.State, &db
+	c := r.Copy()
+	c.Doubt, c.Salvaged, c.Live = s.suspect(), s.isSalvaged(), s.Running
+	return c
 }
 
 // unaccounted reports whether a server responds for a member that its host shows as stopped.
@@ -137,7 +156,11 @@ type archived struct {
 
 // newerThan reports whether the archive has changes that d lacks. a may be nil.
 func (a *archived) newerThan(d archived) bool {
-	return a != nil && a.ClusterID == d.ClusterID && cmp.Or(cmp.Compare(a.Revision, d.Revision), cmp.Compare(a.AuthRevision, d.AuthRevision)) > 0
+	return a != nil && a.ClusterID == d.ClusterID && a.point().After(d.point())
+}
+
+func (a archived) point() replica.Point {
+	return replica.Point{Revision: a.Revision, AuthRevision: a.AuthRevision}
 }
 
 // commandLine returns the command line of a subcommand, for messages.
@@ -150,10 +173,8 @@ type choice struct {
 	Startable []*site
 	// Complete is true if the source has every write that the cluster acknowledged.
 	Complete bool
-	// Newer is a member with a newer log than the source, which the operator has passed over.
-	Newer *site
-	// Conflict says why the newest log need not be the right one, or is empty.
-	Conflict string
+	// Best is the choice of the rules, which the operator may have overruled.
+	Best replica.Choice
 }
 
 // choose finds the data to recover from: that of the member named from, or else the newest intact log
@@ -177,31 +198,31 @@ func choose(sites []site, from string, archive *archived, command commandLine) (
 			return c, err
 		}
 	}
+	own := lists.Filter(withData(sites), func(s site) bool { return s.Data.ClusterID == clusterID })
+	c.Best = replica.Choose(lists.Map(own, site.copy))
 	var intact []*site
+	var best *site
 	for i := range sites {
-		if s := &sites[i]; s.Data != nil && s.Data.ClusterID == clusterID && s.suspect() == "" {
+		s := &sites[i]
+		if s.Name == c.Best.Source {
+			best = s
+		}
+		if s.Data != nil && s.Data.ClusterID == clusterID && s.suspect() == "" && c.Best.Outvoted[s.Name] == "" {
 			intact = append(intact, s)
 		}
 	}
-	if len(intact) == 0 && c.Source == nil {
+	switch c.Source = cmp.Or(c.Source, best); {
+	case c.Source == nil:
 		return c, refusal("no member has intact data", sites, clusterID, withoutIntactData(sites, clusterID, archive, command))
-	}
-	if len(intact) > 0 {
-		newest := slices.MaxFunc(intact, compareLogs)
-		if c.Source = cmp.Or(c.Source, newest); newest.Data.Compare(c.Source.Data.Log) > 0 {
-			c.Newer = newest
-		}
-		c.Conflict = conflict(newest, intact)
-	}
-	if c.Conflict != "" {
-		if from == "" {
-			return c, refusal(c.Conflict, sites, clusterID, chooseSide(intact, command))
-		}
+	case c.Best.Conflict != "" && from == "":
+		return c, refusal(c.Best.Conflict, sites, clusterID, chooseSide(intact, command))
+	case c.Best.Conflict != "":
 		return c, nil
 	}
-	c.countVoters(intact)
+	c.Startable = startable(c.Source.Data.Members, intact)
+	asGood := slices.Contains(intact, c.Source) && !c.Source.isSalvaged() && compareLogs(c.Source, best) == 0
 	// A quorum that the operator overrules may be members that were bootstrapped again under their old IDs.
-	c.Complete = c.Complete && (from == "" || c.Startable == nil)
+	c.Complete = c.Best.Complete && asGood && (from == "" || c.Startable == nil)
 	return c, nil
 }
 
@@ -224,62 +245,19 @@ func chooseSide(intact []*site, command commandLine) advice.Next {
 
 func compareLogs(a, b *site) int { return a.Data.Compare(b.Data.Log) }
 
-// conflict finds logs that cannot be ordered, although they have one cluster ID. Members that lose
-// their data and found the cluster again get their old IDs, and a rebuilt log looks newer than the
-// old cluster's even if that went on.
-func conflict(newest *site, intact []*site) string {
-	const differ = "the members have different histories, as when some were started empty: "
-	voters := member.Voters(newest.Data.Members)
-	var behind []string
-	for _, s := range intact {
-		d, kinship := s.Data, rebuild.Shared
-		if s != newest && !slices.Contains(newest.Data.Removed, d.MemberID) { // a restore rewrites the history
-			kinship = d.DB.History.Compare(newest.Data.DB.History)
-		}
-		switch {
-		case newest.Data.Unused && slices.Contains(newest.Data.Removed, d.MemberID):
-			return fmt.Sprintf("%s has rebuilt data that has never run, and %s has data of the cluster that it was to replace", newest.Name, s.Name)
-		case d.Commit > newest.Data.LastIndex:
-			return fmt.Sprintf("%s%s lacks entries that %s has committed", differ, newest.Name, s.Name)
-		case kinship == rebuild.Diverged:
-			return fmt.Sprintf("%s%s and %s have committed different entries", differ, newest.Name, s.Name)
-		case kinship == rebuild.Unknown:
-			return fmt.Sprintf("%s and %s have no log entry and no key in common, so one may have been started empty",
-				newest.Name, s.Name)
-		case s.isSalvaged(): // it may have had more entries
-		case s.Running: // it may have got more entries since it was copied
-		case d.LastIndex < newest.Data.Commit && slices.Contains(member.IDs(voters), d.MemberID):
-			behind = append(behind, s.Name)
+// startable returns [choice.Startable].
+func startable(members []member.Member, intact []*site) (all []*site) {
+	voters := member.Voters(members)
+	for _, v := range voters {
+		is := func(s *site) bool { return s.Data.MemberID == v.ID && !s.isSalvaged() && s.definedAs(v) }
+		if s, found := lists.Find(intact, is); found {
+			all = append(all, s)
 		}
 	}
-	if len(behind) >= facts.Quorum(len(voters)) { // a committed entry is on a majority
-		return fmt.Sprintf("%s%s lack entries that %s has committed", differ, strings.Join(behind, ", "), newest.Name)
+	if len(all) < facts.Quorum(len(voters)) {
+		return nil
 	}
-	return ""
-}
-
-// countVoters sets Startable and Complete.
-func (c *choice) countVoters(intact []*site) {
-	voters := member.Voters(c.Source.Data.Members)
-	quorum := facts.Quorum(len(voters))
-	left := slices.Clone(voters) // a copied directory must not count twice
-	for _, s := range intact {
-		i := slices.IndexFunc(left, func(v member.Member) bool { return v.ID == s.Data.MemberID })
-		if i < 0 || s.isSalvaged() {
-			continue
-		}
-		if s.definedAs(left[i]) {
-			c.Startable = append(c.Startable, s)
-		}
-		left = slices.Delete(left, i, i+1)
-	}
-	if len(c.Startable) < quorum {
-		c.Startable = nil
-	}
-	// Every acknowledged write is on a quorum, so it is in the newest log unless the others are one.
-	// If the last change of the voters may not have been committed, the quorums are not known.
-	sound := c.Source.suspect() == "" && !c.Source.isSalvaged()
-	c.Complete = len(left) < quorum && c.Newer == nil && sound && !c.Source.Data.Reconfiguring
+	return lists.Filter(intact, func(s *site) bool { return slices.Contains(all, s) })
 }
 
 // whichCluster returns the ID of the cluster that the inventory describes, or 0 if no member has data.
@@ -331,6 +309,9 @@ func (c choice) needsNoRecovery(command commandLine) *frame.Refusal {
 	all := namesOf(c.Startable)
 	stopped := namesOf(lists.Filter(c.Startable, func(s *site) bool { return !s.Running || s.Looping }))
 	r := &frame.Refusal{Why: "a quorum has intact data (" + strings.Join(all, ", ") + "), so the cluster needs no recovery"}
+	for _, wrong := range c.Best.Warnings() {
+		r.Why += "; " + wrong + ", so replace that member once the others serve"
+	}
 	if len(stopped) > 0 {
 		r.Next = advice.Actionf("start %s", strings.Join(stopped, ", "))
 		if c.Source.Traits().Shell {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"theseus/internal/base/advice"
 	"theseus/internal/etcd/facts"
@@ -13,6 +14,7 @@ import (
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/host/hostdata"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/survey"
@@ -76,6 +78,21 @@ func salvageAll(sites []site, unverified bool) {
 	}
 }
 
+// differ gives a member another value of one key than some others have.
+func differ(sites []site, wrong int, others ...int) {
+	add := func(to, with site) {
+		values := &to.Data.DB.Values
+		if values.Disputes == nil {
+			values.Disputes = map[string]replica.Dispute{}
+		}
+		values.Disputes[with.Name] = replica.Dispute{Revision: 10, Equal: 8, Differ: 1, Keys: []string{"k"}}
+	}
+	for _, i := range others {
+		add(sites[wrong], sites[i])
+		add(sites[i], sites[wrong])
+	}
+}
+
 func TestChoose(t *testing.T) {
 	foreign := func(s *site) {
 		s.Data.ClusterID, s.Data.Members = 8, []member.Member{{ID: s.Data.MemberID, Name: "other", PeerURLs: peerURL(9)}}
@@ -110,8 +127,8 @@ func TestChoose(t *testing.T) {
 		{name: "started empty, with a later term", sites: stopped(10, 5, 0), change: func(s []site) { s[0].Data.Commit, s[1].Data.LastTerm = 10, 3 }, refusal: "m2 lacks entries that m1"},
 		{name: "started empty, with the same term", sites: stopped(10, 5, 5), change: func(s []site) { s[0].Data.Commit = 10 }, refusal: "m2, m3 lack entries that m1"},
 		{name: "started empty, and far ahead", sites: stopped(10, 50, 50), change: func(s []site) {
-			s[0].Data.DB.History = rebuild.History{Commit: 10, Revision: 5, Keys: []rebuild.KeySum{{Name: 1}}}
-			s[1].Data.DB.History = rebuild.History{Commit: 50, Revision: 45}
+			s[0].Data.DB.History = replica.History{Commit: 10, Revision: 5, Keys: []replica.KeySum{{Name: 1}}}
+			s[1].Data.DB.History = replica.History{Commit: 50, Revision: 45}
 		}, refusal: "no log entry and no key in common"},
 		{name: "started empty, on request", sites: stopped(10, 5, 5), change: func(s []site) { s[0].Data.Commit = 10 }, from: "m1", want: "m1"},
 		{name: "started empty and alone", sites: stopped(10, 3, 0), change: func(s []site) { s[1].Data.LastTerm = 1 }, want: "m1"},
@@ -119,6 +136,8 @@ func TestChoose(t *testing.T) {
 		{name: "live copies may lag", sites: stopped(10, 5, 5), change: func(s []site) { s[0].Data.Commit, s[1].Running, s[2].Running = 10, true, true }, want: "m1 complete startable"},
 		{name: "half swapped", sites: stopped(99, 10, 0), change: func(s []site) { s[0].Data.Unused, s[0].Data.Removed = true, []uint64{2} }, refusal: "has never run"},
 		{name: "an uncommitted removal", sites: stopped(10, 0), change: func(s []site) { s[0].Data.Reconfiguring = true }, want: "m1"},
+		{name: "a changed value is outvoted", sites: stopped(11, 10, 10), change: func(s []site) { differ(s, 0, 1, 2) }, want: "m2 complete startable"},
+		{name: "one against one", sites: stopped(11, 10, 0), change: func(s []site) { differ(s, 0, 1) }, refusal: "m1 and m2 differ in 1 key at revision 10 (k)"},
 		{name: "no data", sites: stopped(0, 0, 0), refusal: "restore"},
 		{name: "only suspect data", sites: stopped(10, 0), change: func(s []site) { s[0].Usage.Fenced = true }, refusal: "fenced"},
 		{name: "suspect data on request", sites: stopped(10, 0), change: func(s []site) { s[0].Usage.Fenced = true }, from: "m1", want: "m1"},
@@ -140,7 +159,7 @@ func TestChoose(t *testing.T) {
 				return
 			}
 			got := chosen.Source.Name
-			for i, is := range []bool{chosen.Complete, chosen.Startable != nil, chosen.Newer != nil} {
+			for i, is := range []bool{chosen.Complete, chosen.Startable != nil, chosen.Best.Source != "" && chosen.Best.Source != got} {
 				if is {
 					got += []string{" complete", " startable", " newer"}[i]
 				}
@@ -240,12 +259,12 @@ func TestTarget(t *testing.T) {
 		plan recoverPlan
 		want int64
 	}{
-		{want: 12 + rebuild.RevisionGap},
-		{plan: recoverPlan{Archive: &archived{ClusterID: 7, Revision: 50}}, want: 50 + rebuild.RevisionGap},
+		{want: 12 + replica.RevisionGap},
+		{plan: recoverPlan{Archive: &archived{ClusterID: 7, Revision: 50}}, want: 50 + replica.RevisionGap},
 		{plan: recoverPlan{Complete: true}},
 		{job: recoverJob{keepRevisions: true}},
 	} {
-		got := c.job.target(sites, sites[1].Data, c.plan)
+		got := c.job.target(sites, sites[1].Data, c.plan, time.Time{})
 		if got.BumpTo != c.want || got.Term != 40 || !slices.Equal(got.Retired, []uint64{1, 2, 3, 4, 5, 77}) {
 			t.Errorf("got %+v, want a bump to %d", got, c.want)
 		}

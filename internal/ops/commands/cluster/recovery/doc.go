@@ -16,5 +16,5 @@
 // A run that may lose writes also stops and starts the Kubernetes control plane (kubernetes.go).
 //
 // decide.go, check.go and quorum.go hold the decisions, which do no I/O. The rules for each host are those
-// of package safety.
+// of package safety, and those for the source, the losses and the revisions those of package replica.
 package recovery

@@ -21,7 +21,7 @@ type options struct {
 	gone                       []string
 	archive, cluster, identity string
 	memo                       *index.Memo      // of the archive
-	authOff, trustDB           *consent.Consent // nil for reset-password
+	exact, authOff, trustDB    *consent.Consent // nil for reset-password
 
 	open     func(*frame.Run) (swap, error) // reads the command's plan
 	examined bool                           // this process has stopped the members or checked all their hosts since
@@ -47,6 +47,7 @@ func (o *options) register(fs *pflag.FlagSet) {
 		"the cluster's `NAME` in the archive (default: cluster in the inventory)")
 	fs.StringVar(&o.identity, "identity", "", "`FILE` with the age key of an encrypted archive")
 	o.authOff = consent.Flag(fs, "allow-auth-off", "accept data without authentication, although it is or may have been on")
+	o.exact = consent.Flag(fs, "exact", "take exactly the chosen state, and give up the writes that a member or the archive has beyond it")
 	o.trustDB = consent.Flag(fs, "trust-db", "accept values with a sector of zeros that no checksum or other copy confirms")
 }
 

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"theseus/internal/base/advice"
+	"theseus/internal/base/lists"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/commands/cluster/frame"
@@ -15,6 +17,7 @@ import (
 	"theseus/internal/ops/data/salvage/merge"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/ops/judge/verdict"
 )
 
@@ -113,56 +116,84 @@ func signOfAuth(inv *inventory.Inventory, sites []site, archive backup.Located, 
 	return ""
 }
 
-// avoidable returns the readable writes or values that a recovery from source would give up. Its Why is "" if there
-// are none. from is the member that the operator has named.
-func avoidable(sites []site, c choice, from string, command commandLine) consent.Loss {
-	source := c.Source
-	loss := func(why string, instead advice.Next) consent.Loss {
-		question := fmt.Sprintf("Recover at revision %d, and give up the rest?", source.Data.Revision)
-		return consent.Loss{Why: why, Question: question, Instead: instead}
+// forfeit is something that a disk or the archive has or may have, and that a rebuild would give up.
+type forfeit struct {
+	outcome.Gap      // its Next is the way to keep it
+	reported    bool // the gaps of a salvage have it
+}
+
+func lose(why string, instead advice.Next) forfeit {
+	return forfeit{Gap: outcome.Missing(why, instead)}
+}
+
+// giveUp obtains the consent to the losses, and records them in p. The result is then not complete.
+func (o *options) giveUp(ask consent.Prompt, p *frame.Plan, revision int64, all []forfeit) error {
+	if len(all) == 0 {
+		return nil
 	}
-	if source.isSalvaged() && source.Data.Salvaged.Avoidable != "" {
-		return loss("the data of "+source.Name+" is damaged, and "+source.Data.Salvaged.Avoidable, takeReadable(source, command))
+	whys := lists.Map(all, func(f forfeit) string { return f.Why })
+	loss := consent.Loss{
+		Why: strings.Join(whys, "; "), Instead: all[0].Next,
+		Question: fmt.Sprintf("Go on from revision %d, and give up the rest?", revision),
 	}
-	if from != "" || c.Complete {
-		return consent.Loss{}
+	if err := o.exact.Require(ask, loss); err != nil {
+		return err
 	}
-	for i := range sites {
-		s, d := &sites[i], sites[i].Data
-		switch {
-		case s.HasMore:
-			return loss(fmt.Sprintf("the damaged data of %s has readable writes that %s lacks", s.Name, source.Name), takeReadable(s, command))
-		case s.NotSalvaged != nil:
-			return loss(s.salvageFailure()+"; it may have writes that "+source.Name+" lacks", verdict.TryAgain)
-		case d == nil, d.ClusterID != source.Data.ClusterID, s.suspect() == "", s.blank():
-		case d.Compare(source.Data.Log) > 0 && d.Revision > source.Data.Revision:
-			why := fmt.Sprintf("%s has writes up to revision %d that %s lacks, but its data is suspect: %s", s.Name, d.Revision, source.Name, s.suspect())
-			return loss(why, advice.Stepsf("use that data with `%s`", command("recover", "--from", s.Name)))
+	p.Warnings = append(p.Warnings, whys...)
+	for _, f := range all {
+		if !f.reported {
+			p.Gaps = append(p.Gaps, outcome.Gap{Outcome: f.Outcome, Why: f.Why})
 		}
 	}
-	return consent.Loss{}
+	return nil
+}
+
+// avoidable returns the writes and values on the members' disks that a recovery would give up.
+func avoidable(sites []site, c choice, archive *archived, command commandLine) (all []forfeit) {
+	source := c.Source
+	if source.isSalvaged() && source.Data.Salvaged.Avoidable != "" {
+		f := lose("the data of "+source.Name+" is damaged, and "+source.Data.Salvaged.Avoidable, takeReadable(source, command))
+		f.reported = len(source.Data.Salvaged.Gaps()) > 0
+		all = append(all, f)
+	}
+	described, _ := whichCluster(sites, archive) // 0 if that is not clear
+	counts := func(s site) bool {
+		return !s.blank() && (s.Data.ClusterID == described || described != source.Data.ClusterID)
+	}
+	for _, loss := range replica.Losses(source.copy(), lists.Map(lists.Filter(withData(sites), counts), site.copy), c.Best) {
+		var instead advice.Next
+		switch decided := c.Best.Conflict == "" && !slices.Contains([]string{"", source.Name}, c.Best.Source); {
+		case decided:
+			instead = advice.Stepsf("use the data of %s with `%s`", c.Best.Source, command("recover"))
+		case loss.Later:
+			instead = advice.Stepsf("use that data with `%s`", command("recover", "--from", loss.Member))
+		}
+		all = append(all, lose(loss.Why, instead))
+	}
+	for i := range sites {
+		switch s := &sites[i]; {
+		case c.Best.Complete:
+		case s.HasMore:
+			all = append(all, lose(fmt.Sprintf("the damaged data of %s has readable writes that %s lacks", s.Name, source.Name), takeReadable(s, command)))
+		case s.NotSalvaged != nil:
+			all = append(all, lose(s.salvageFailure()+"; it may have writes that "+source.Name+" lacks", verdict.TryAgain))
+		}
+	}
+	return all
 }
 
 // weighLosses obtains the consents that a recovery needs, and records in p what keeps its result from being complete.
-func (j *recoverJob) weighLosses(env *frame.Env, p *frame.Plan, d *recoverPlan, sites []site, c choice, archive backup.Located) error {
+// inArchive is what it gives up of the archive.
+func (j *recoverJob) weighLosses(
+	env *frame.Env, p *frame.Plan, d *recoverPlan, sites []site, c choice, archive backup.Located, inArchive []forfeit,
+) error {
 	source, command := c.Source, j.command(env)
 	p.Gaps = gapsOf(sites, source)
-	loss := avoidable(sites, c, j.from, command)
-	// A database without checksums needs --from, which then says nothing about the archive.
-	if loss.Why == "" && source.isSalvaged() && d.Archive.newerThan(source.Data.point()) {
-		loss.Why = fmt.Sprintf("the salvaged data of %s ends at revision %d, and the archive has later changes", source.Name, source.Data.Revision)
-		loss.Question, loss.Instead = "Give up those changes?", restoreInstead(d.Archive, command)
+	losses := slices.Concat(avoidable(sites, c, d.Archive, command), inArchive)
+	if err := j.giveUp(env.Ask, p, source.Data.Revision, losses); err != nil {
+		return err
 	}
-	if loss.Why != "" {
-		if err := j.exact.Require(env.Ask, loss); err != nil {
-			return err
-		}
-		d.Exact = true
-		p.Warnings = append(p.Warnings, loss.Why)
-		if len(p.Gaps) == 0 || !source.isSalvaged() {
-			p.Gaps = append(p.Gaps, outcome.Missing(loss.Why, advice.Next{}))
-		}
-	}
+	d.Exact = len(losses) > 0
 	if keys := source.Data.doubtful(); len(keys) > 0 {
 		gap, err := j.trustValues(env.Ask, "the data of "+source.Name, keys, withoutDoubts(sites, source, d.Archive, command))
 		if err != nil {
@@ -228,8 +259,8 @@ func gapsOf(sites []site, source *site) (gaps []outcome.Gap) {
 
 // checkAccepted refuses a source that has got a loss since the plan.
 func (r *recoverRun) checkAccepted(sites []site, c choice) error {
-	if loss := avoidable(sites, c, r.job.from, r.job.command(r.Env)); loss.Why != "" && !r.plan.Exact {
-		return r.changed(loss.Why)
+	if losses := avoidable(sites, c, r.plan.Archive, r.job.command(r.Env)); len(losses) > 0 && !r.plan.Exact {
+		return r.changed(losses[0].Why)
 	}
 	if keys := c.Source.Data.doubtful(); len(keys) > 0 && !r.plan.TrustDB {
 		return r.changed(fmt.Sprintf("in the data of %s, the values of %s look damaged", c.Source.Name, salvage.NameKeys(keys)))

@@ -12,6 +12,7 @@ import (
 	"theseus/internal/ops/data/salvage"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/statemachine/machine"
 )
@@ -51,6 +52,7 @@ func TestRecoverAsksBeforeALoss(t *testing.T) {
 		}
 	}
 	zeroed := func(s []site) { s[0].Data.DB.Suspects = []rebuild.Suspect{{Key: "k", Sign: rebuild.ZeroSector}} }
+	second := func(index uint64) func([]site) { return func(s []site) { s[1] = stopped(10, index, 0)[1] } }
 	lost := []string{"revisions 11 to 400"}
 	for name, c := range map[string]struct {
 		change     func([]site)
@@ -69,6 +71,16 @@ func TestRecoverAsksBeforeALoss(t *testing.T) {
 		"a fenced member is ahead": {
 			change: func(s []site) { s[1] = stopped(10, 12, 0)[1]; s[1].Usage.Fenced = true }, flag: "--exact", want: outcome.Incomplete,
 		},
+		"--from passes over a newer log":      {change: second(12), from: "m1", flag: "--exact", want: outcome.Incomplete},
+		"--from passes over an election":      {change: func(s []site) { second(12)(s); s[1].Data.Revision = 10 }, from: "m1", want: outcome.Complete},
+		"--from names the newest log":         {change: second(9), from: "m1", want: outcome.Complete},
+		"--from passes over a damaged member": {change: damagedUpTo(11), from: "m1", flag: "--exact", want: outcome.Incomplete},
+		"--from decides between two values": {
+			change: func(s []site) { second(10)(s); differ(s, 0, 1) }, from: "m1", flag: "--exact", want: outcome.Incomplete,
+		},
+		"--from decides between two clusters": {
+			change: func(s []site) { second(5)(s); s[1].Data.ClusterID = 8 }, from: "m1", flag: "--exact", want: outcome.Incomplete,
+		},
 		"a fenced source":           {change: func(s []site) { s[0].Usage.Fenced = true }, from: "m1", want: outcome.Unknown},
 		"a zeroed sector":           {change: zeroed, flag: "--trust-db", want: outcome.Unknown},
 		"a lost setting":            {change: salvagedAs(salvage.Report{AuthLost: "lost"}), flag: "--allow-auth-off", want: outcome.Complete},
@@ -85,23 +97,74 @@ func TestRecoverAsksBeforeALoss(t *testing.T) {
 				j := parsed(t, Recover, append(flags, "--from="+c.from)...).(*recoverJob)
 				var p frame.Plan
 				var d recoverPlan
-				err = j.weighLosses(&frame.Env{Inventory: &inventory.Inventory{}}, &p, &d, sites, chosen, backup.Located{})
+				err = j.weighLosses(&frame.Env{Inventory: &inventory.Inventory{}}, &p, &d, sites, chosen, backup.Located{}, nil)
 				return p.Gaps, err
 			})
 		})
 	}
 }
 
-func TestASalvageDoesNotOverrideANewerArchive(t *testing.T) {
-	checkConsent(t, "--exact", outcome.Incomplete, func(flags ...string) ([]outcome.Gap, error) {
-		sites := stopped(10)
-		salvageAll(sites, true)
-		j := parsed(t, Recover, append(flags, "--from=m1")...).(*recoverJob)
-		var p frame.Plan
-		d := recoverPlan{Archive: &archived{ClusterID: 7, Revision: 11}}
-		err := j.weighLosses(&frame.Env{Inventory: &inventory.Inventory{}}, &p, &d, sites, choice{Source: &sites[0]}, backup.Located{})
-		return p.Gaps, err
-	})
+func TestFromDoesNotOverrideTheArchive(t *testing.T) {
+	for want, c := range map[outcome.Outcome]struct {
+		archive *archived
+		unread  error
+	}{
+		outcome.Incomplete: {archive: &archived{ClusterID: 7, Revision: 11}},
+		outcome.Unknown:    {unread: errSlowArchive},
+	} {
+		checkConsent(t, "--exact", want, func(flags ...string) ([]outcome.Gap, error) {
+			sites, env := stopped(10, 0, 0), &frame.Env{Inventory: &inventory.Inventory{}}
+			j := parsed(t, Recover, append(flags, "--from=m1")...).(*recoverJob)
+			var p frame.Plan
+			d := recoverPlan{Archive: c.archive}
+			inArchive := append(j.compareArchive(t.Context(), env, &p, d, sites[0].Data), d.checkArchive(&p, c.unread, command)...)
+			err := j.weighLosses(env, &p, &d, sites, choice{Source: &sites[0]}, backup.Located{}, inArchive)
+			return p.Gaps, err
+		})
+	}
+}
+
+func TestRestoreOfTheLatestStateAsksBeforeALoss(t *testing.T) {
+	for name, c := range map[string]struct {
+		sites       []site
+		change      func(*site)
+		serves      int64
+		point, flag string
+		want        outcome.Outcome
+	}{
+		"no member has data":         {sites: stopped(0, 0, 0)},
+		"the archive has all":        {sites: stopped(10, 9, 0)},
+		"a survivor has more":        {sites: stopped(0, 30, 0), flag: "--exact", want: outcome.Incomplete},
+		"it has a later user":        {sites: stopped(10), change: func(s *site) { s.Data.AuthRevision = 3 }, flag: "--exact", want: outcome.Incomplete},
+		"a damaged member has more":  {sites: stopped(0), change: func(s *site) { s.Fault, s.Readable = "damage", 11 }, flag: "--exact", want: outcome.Incomplete},
+		"its data was not read":      {sites: stopped(9), change: func(s *site) { s.Data = nil }, flag: "--exact", want: outcome.Unknown},
+		"the cluster serves it":      {serves: 10},
+		"the cluster has gone on":    {serves: 11, flag: "--exact", want: outcome.Incomplete},
+		"it has only jumped":         {serves: 10 + replica.RevisionGap},
+		"it was started empty":       {serves: 1},
+		"and has taken writes since": {serves: 4, flag: "--exact", want: outcome.Incomplete},
+		"a named revision":           {sites: stopped(30), point: "--revision=10"},
+		"a named snapshot":           {serves: 30, point: "--snapshot=db"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if c.change != nil {
+				c.change(&c.sites[0])
+			}
+			checkConsent(t, c.flag, outcome.Worst(c.want, outcome.Complete), func(flags ...string) ([]outcome.Gap, error) {
+				j := parsed(t, Restore, append(flags, c.point)...).(*restoreJob)
+				if _, err := j.Request(nil); err != nil {
+					t.Fatal(err)
+				}
+				var p frame.Plan
+				d, from := restorePlan{Revision: 10, serves: c.serves}, origin{archived: archived{Revision: 10, AuthRevision: 2}}
+				err := j.weighNewer(&frame.Env{Inventory: &inventory.Inventory{}}, &p, &d, c.sites, from)
+				if keeps := c.point+c.flag == ""; d.Keeps != keeps {
+					t.Errorf("later writes stop the run: %v, want %v", d.Keeps, keeps)
+				}
+				return p.Gaps, err
+			})
+		})
+	}
 }
 
 func TestResetSpreadsNoDoubtfulValue(t *testing.T) {

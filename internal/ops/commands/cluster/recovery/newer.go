@@ -68,18 +68,17 @@ func (o *options) findNewer(ctx context.Context, env *frame.Env, from *origin, o
 	return reached
 }
 
-// compareOtherNames makes the operator choose if the archive has newer data than source under another name than the
-// cluster's. It returns the highest such revision.
-func (j *recoverJob) compareOtherNames(ctx context.Context, env *frame.Env, p *frame.Plan, source *site) (int64, error) {
-	from, old := origin{archived: source.Data.point()}, past{ClusterID: source.Data.ClusterID}
+// compareOtherNames returns what the archive has beyond source under another name than the cluster's, and sets d.Seen.
+func (j *recoverJob) compareOtherNames(ctx context.Context, env *frame.Env, p *frame.Plan, d *recoverPlan, source *data) []forfeit {
+	from, old := origin{archived: source.point()}, past{ClusterID: source.ClusterID}
 	_, from.Name = j.location(env.Inventory)
 	j.findNewer(ctx, env, &from, &old)
-	if r := from.Elsewhere; r != nil && j.from == "" {
-		r.Next = advice.Or(r.Next, advice.Stepsf("give it up with `%s`", j.insist(j.command(env), source.Name)))
-		return 0, r
-	}
+	d.Seen = old.Revision
 	p.Warnings = append(p.Warnings, from.Warnings...)
-	return old.Revision, nil
+	if r := from.Elsewhere; r != nil {
+		return []forfeit{lose(r.Why, r.Next)}
+	}
+	return nil
 }
 
 // archiveEnds returns, for each name, the end of the backups of the clusters with these IDs, and of those

@@ -17,12 +17,13 @@ import (
 	"theseus/internal/etcd/hexid"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/manifest"
-	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/data/salvage"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/ops/output/human"
 )
 
@@ -32,7 +33,9 @@ var Recover = frame.Command{
 	Short: "rebuild a cluster that has lost its quorum for good",
 	Long: `Finds the survivor with the newest log, compares it with the archive, and shows what may
 be lost. Then it stops all members, moves their data aside, starts every member of the
-inventory from the survivor's data, and compares their hashes.
+inventory from the survivor's data, and compares their hashes. If the survivors' values
+differ, their majority decides; without one, you choose with --from. Giving up what another
+member or the archive has needs --exact, and ends with exit code 3.
 
 If every copy is damaged, or the one that --from names, it salvages the newest consistent
 state from the files and the newest full backup. Damaged members of one history are
@@ -44,7 +47,7 @@ known losses ends with exit code 3, and one with doubtful values with 4.
 
 Standbys stay standbys. If no other member is left, they become the voters.
 
-If writes may be lost, the revision jumps by a billion and all earlier ones are compacted,
+If writes may be lost, the revision jumps ahead and all earlier ones are compacted,
 so that watchers and caches start again. A Kubernetes control plane whose static pods are
 beside the members is then stopped first, and started afterwards.`,
 	Example: `theseus cluster recover --ssh admin@node1 --dry-run
@@ -54,10 +57,9 @@ theseus cluster recover -f prod.yaml --gone m3`,
 		j.open = j.newRun
 		j.register(fs)
 		fs.StringVar(&j.from, "from", "", "use the data of the member `NAME`, even if it is suspect or damaged, "+
-			"another member or the archive is newer, the archive is unreadable, or a quorum has intact data")
+			"or a quorum has intact data; giving up other data needs --exact too")
 		fs.BoolVar(&j.bestEffort, "best-effort", false,
 			"if the data is damaged, take every key that is still readable; some may be missing or stale")
-		j.exact = consent.Flag(fs, "exact", "take the newest exact state, even if damaged or suspect data has more")
 		fs.BoolVar(&j.keepRevisions, "keep-revisions", false,
 			"keep the history and reuse the revisions of lost writes; unsafe for Kubernetes")
 		return j
@@ -78,7 +80,6 @@ type recoverJob struct {
 	from          string
 	keepRevisions bool
 	bestEffort    bool
-	exact         *consent.Consent
 }
 
 // recoverPlan is the data of a plan.
@@ -99,6 +100,8 @@ type recoverPlan struct {
 	// Exact and TrustDB say that the plan needed those consents, and has got them.
 	Exact   bool `json:"exact,omitempty"`
 	TrustDB bool `json:"trustDB,omitempty"`
+	// Unread says that the archive could not be read.
+	Unread bool `json:"unread,omitempty"`
 }
 
 // Request implements [frame.Job].
@@ -139,7 +142,7 @@ func (j *recoverJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 		return p, withCause(ctx, env, err)
 	}
 	d := recoverPlan{scope: scope{Members: names(reachable(sites))}}
-	d.Archive, _ = endOf(newest()) // checkCompared deals with the error
+	d.Archive, _ = endOf(newest()) // checkArchive deals with the error
 	c, err := choose(sites, j.from, d.Archive, command)
 	if err != nil {
 		return p, err
@@ -158,18 +161,11 @@ func (j *recoverJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	d.Salvaged = c.Source.isSalvaged()
 	p.Summary, p.Observed = describeAll(sites, source.ClusterID), len(sites)
 	d.Source, d.Log, d.Complete = c.Source.Name, source.Log, c.Complete && !d.Archive.newerThan(source.point())
-	if err := j.compareArchive(ctx, env, &p, d, source); err != nil {
-		return p, err
-	}
-	if err := j.checkCompared(&p, d, cmp.Or(unread, found.Damage), command); err != nil {
-		return p, err
-	}
+	inArchive := slices.Concat(j.compareArchive(ctx, env, &p, d, source), d.checkArchive(&p, cmp.Or(unread, found.Damage), command))
 	if !d.Complete && !errors.Is(unread, errSlowArchive) {
-		if d.Seen, err = j.compareOtherNames(ctx, env, &p, c.Source); err != nil {
-			return p, err
-		}
+		inArchive = append(inArchive, j.compareOtherNames(ctx, env, &p, &d, source)...)
 	}
-	if err := j.weighLosses(env, &p, &d, sites, c, found); err != nil {
+	if err := j.weighLosses(env, &p, &d, sites, c, found, inArchive); err != nil {
 		return p, err
 	}
 	p.Warnings = append(p.Warnings, moves(sites, source.Members)...)
@@ -203,7 +199,7 @@ func (j *recoverJob) findSurvivors(ctx context.Context, env *frame.Env, newest l
 		return nil, err
 	}
 	err = withWork(env, func(work string) error {
-		if err := readData(ctx, env, sites, work, everyone); err != nil {
+		if err := readSources(ctx, env, sites, work); err != nil {
 			return err
 		}
 		if err := j.mendFromArchive(ctx, env, sites, work, newest); err != nil {
@@ -260,26 +256,22 @@ func mayHaveMore(err error) bool {
 	return err != nil && !errors.Is(err, errNoArchive) && !errors.Is(err, backup.ErrNoBackup)
 }
 
-// checkCompared refuses a recovery that may lose writes if the archive, which may have them, was not read.
-func (j *recoverJob) checkCompared(p *frame.Plan, d recoverPlan, unread error, command commandLine) error {
+// checkArchive returns the risk of a recovery that may lose writes if the archive, which may have them, was not read.
+func (d *recoverPlan) checkArchive(p *frame.Plan, unread error, command commandLine) []forfeit {
 	if unread == nil {
 		return nil
 	}
 	text := "the archive was not compared: " + remote.OneLine(unread)
-	if d.Complete || j.from != "" || !mayHaveMore(unread) {
+	if d.Unread = mayHaveMore(unread); d.Complete || !d.Unread {
 		p.Warnings = append(p.Warnings, text)
 		return nil
 	}
-	return &frame.Refusal{
-		Why: fmt.Sprintf("%s may lack acknowledged writes, and %s", d.Source, text),
-		Next: advice.Or(
-			advice.Steps(advice.Action("make the archive readable"), advice.Run(command("recover"))),
-			advice.Stepsf("give up what only the archive has with `%s`", j.insist(command, d.Source))),
-	}
+	instead := advice.Steps(advice.Action("make the archive readable"), advice.Run(command("recover")))
+	return []forfeit{{Gap: outcome.Unverified(fmt.Sprintf("%s may lack acknowledged writes, and %s", d.Source, text), instead)}}
 }
 
-// compareArchive adds the archive to the plan. If the archive is newer, the operator has to choose.
-func (j *recoverJob) compareArchive(ctx context.Context, env *frame.Env, p *frame.Plan, d recoverPlan, source *data) error {
+// compareArchive adds the archive to the plan, and returns what it has beyond the source.
+func (j *recoverJob) compareArchive(ctx context.Context, env *frame.Env, p *frame.Plan, d recoverPlan, source *data) []forfeit {
 	switch a := d.Archive; {
 	case a == nil:
 		return nil
@@ -307,22 +299,7 @@ func (j *recoverJob) compareArchive(ctx context.Context, env *frame.Env, p *fram
 		text += fmt.Sprintf("; revisions %d to %d have %s and %s, of keys such as %s", lost.From, lost.Last,
 			human.Count(lost.Puts, "put"), human.Count(lost.Deletes, "delete"), strings.Join(keys, ", "))
 	}
-	if j.from != "" {
-		p.Warnings = append(p.Warnings, text)
-		return nil
-	}
-	command := j.command(env)
-	return &frame.Refusal{Why: text,
-		Next: advice.Orf("%s, or %s", advice.Stepsf("use the archive with `%s`", command("restore")),
-			advice.Stepsf("give up those changes with `%s`", j.insist(command, d.Source)))}
-}
-
-// insist returns this command with --from.
-func (j *recoverJob) insist(command commandLine, from string) advice.Next {
-	if j.bestEffort {
-		return command("recover", "--from", from, "--best-effort")
-	}
-	return command("recover", "--from", from)
+	return []forfeit{lose(text, advice.Stepsf("use the archive with `%s`", j.command(env)("restore")))}
 }
 
 // explain says what the recovery keeps and what it may lose.
@@ -340,11 +317,10 @@ func (j *recoverJob) explain(p *frame.Plan, inv *inventory.Inventory, c choice, 
 	if c.Startable != nil {
 		warn("a quorum has intact data (%s); starting those members would need no recovery", strings.Join(namesOf(c.Startable), ", "))
 	}
-	if c.Conflict != "" {
-		warn("%s; only the data of %s is used", c.Conflict, d.Source)
-	} else if c.Newer != nil {
-		warn("%s has a newer log, up to revision %d", c.Newer.Name, c.Newer.Data.Revision)
+	if c.Best.Conflict != "" && !d.Exact {
+		warn("%s; only the data of %s is used", c.Best.Conflict, d.Source)
 	}
+	p.Warnings = append(p.Warnings, c.Best.Warnings()...)
 	if why := c.Source.suspect(); why != "" {
 		warn("the data of %s may be wrong: %s", d.Source, why)
 	} else if slices.Contains(source.Corrupt, 0) {
@@ -369,7 +345,7 @@ func (j *recoverJob) explain(p *frame.Plan, inv *inventory.Inventory, c choice, 
 	if j.keepRevisions {
 		warn("their revisions are used again: restart every client that watches or caches keys")
 	} else {
-		warn("the revision jumps by a billion and the history is compacted, so that watchers start again; --keep-revisions turns that off")
+		warn("the revision jumps ahead and the history is compacted, so that watchers start again; --keep-revisions turns that off")
 	}
 }
 
@@ -377,14 +353,14 @@ func namesOf(sites []*site) []string {
 	return lists.Map(sites, func(s *site) string { return s.Name })
 }
 
-func (j *recoverJob) target(sites []site, source *data, d recoverPlan) rebuild.Target {
+func (j *recoverJob) target(sites []site, source *data, d recoverPlan, now time.Time) rebuild.Target {
 	old := pastOf(sites, source)
 	t := old.successor(source.PinTTL)
 	if d.Archive.newerThan(source.point()) {
 		old.Revision = max(old.Revision, d.Archive.Revision)
 	}
 	if !d.Complete && !j.keepRevisions {
-		t.BumpTo = max(old.Revision, d.Seen) + rebuild.RevisionGap
+		t.BumpTo = replica.NextRevision(max(old.Revision, d.Seen), now)
 	}
 	return t
 }

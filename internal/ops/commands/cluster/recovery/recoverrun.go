@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"theseus/internal/base/advice"
 	"theseus/internal/ops/backup"
@@ -80,7 +81,7 @@ func (r *recoverRun) rebuild(ctx context.Context) (result string, err error) {
 		if err := saveDoubts(r.Run, from); err != nil {
 			return err
 		}
-		target := r.job.target(sites, source, r.plan)
+		target := r.job.target(sites, source, r.plan, time.Now())
 		target.Parent = from.Usage.History
 		got, err := r.upload(ctx, sites, source.DB, target, work, copiedFrom(sites))
 		result = fmt.Sprintf("%s from %s at revision %d; the new cluster starts at revision %d",
@@ -124,7 +125,7 @@ func (r *recoverRun) checkSource(ctx context.Context) error {
 		return nil
 	}
 	now, err := endOf(r.job.locate(ctx, r.Env))
-	needed := d.Archive != nil || (mayHaveMore(err) && r.job.from == "")
+	needed := d.Archive != nil || (mayHaveMore(err) && !d.Unread)
 	if err != nil && needed {
 		return unknown("the archive has nothing that "+d.Source+" lacks", remote.OneLine(err),
 			advice.Stepsf("run %s for a new plan", r.Again()))

@@ -99,7 +99,7 @@ func (j *resetJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	var source *site
 	var accepted bool
 	err = withWork(env, func(work string) (err error) {
-		if err := readData(ctx, env, sites, work, everyone); err != nil {
+		if err := readSources(ctx, env, sites, work); err != nil {
 			return err
 		}
 		if source, err = chooseLossless(sites, j.gone, j.command(env)); source != nil {
@@ -128,7 +128,7 @@ func (j *resetJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	if err := d.complete(ctx, env, sites, old); err != nil {
 		return p, err
 	}
-	explainReset(&p, env.Inventory, sites, source)
+	explainReset(&p, env.Inventory, sites, source, j.command(env))
 	if err := d.planKubernetes(ctx, env, &p, false); err != nil {
 		return p, err
 	}
@@ -146,7 +146,7 @@ func (j *resetJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 }
 
 // explainReset says what changes besides the password. source is nil if the data could not be read.
-func explainReset(p *frame.Plan, inv *inventory.Inventory, sites []site, source *site) {
+func explainReset(p *frame.Plan, inv *inventory.Inventory, sites []site, source *site, command commandLine) {
 	warn := func(text string) { p.Warnings = append(p.Warnings, text) }
 	p.AcceptOutage("the cluster is unavailable from the stop until the start")
 	if source == nil {
@@ -155,7 +155,8 @@ func explainReset(p *frame.Plan, inv *inventory.Inventory, sites []site, source 
 	} else {
 		d := source.Data
 		p.Summary = describeAll(sites, d.ClusterID)
-		p.Warnings = append(p.Warnings, moves(sites, d.Members)...)
+		c, _ := choose(sites, "", nil, command) // it has found the source
+		p.Warnings = slices.Concat(p.Warnings, c.Best.Warnings(), moves(sites, d.Members))
 		if promotesOthers(inv, d.Members) {
 			warn("the cluster has learners, which become voters")
 		}
@@ -176,7 +177,7 @@ func chooseLossless(sites []site, gone []string, command commandLine) (*site, er
 		advice.Whenf("if the quorum is lost for good, first run `%s`, which needs no login", command("recover")).
 			If(advice.MajorityLost))
 	if r, ok := errors.AsType[*frame.Refusal](err); ok {
-		if torn && c.Conflict == "" {
+		if torn && c.Best.Conflict == "" {
 			return nil, nil
 		}
 		return nil, &frame.Refusal{Why: r.Why, Next: next}

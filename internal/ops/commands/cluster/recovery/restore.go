@@ -37,11 +37,14 @@ var Restore = frame.Command{
 	Long: `Works on a running or a dead cluster. The new data is built and uploaded before any member
 is stopped, and the old data is moved aside. The last lines show the command that brings it back.
 
-The revision jumps a billion above the old cluster's and all earlier ones are compacted,
+The revision jumps above any that clients have seen, and all earlier ones are compacted,
 so that watchers and caches, such as those of Kubernetes, start again.
 
 If the members are static pods, the API servers, controller managers and schedulers beside
 them are stopped first, and started afterwards.
+
+Without --at, --revision, --snapshot or --undo, it gives up writes that a member has beyond the
+archive only with --exact, and then ends with exit code 3.
 
 Turning authentication off needs --allow-auth-off. A restore of an incomplete backup ends
 with exit code 3.`,
@@ -122,10 +125,14 @@ type restorePlan struct {
 	Reached  int64       `json:"reached,omitempty"`
 	Auth     survey.Auth `json:"auth,omitempty"`
 	Replaced replaced    `json:"replaced,omitzero"`
+	// Keeps says that the plan gives up no write, because it is for the latest state and has found no later one.
+	Keeps bool `json:"keeps,omitempty"`
 	// SetsAside says that a member has data to which an undo can go back.
 	SetsAside bool `json:"setsAside,omitempty"`
 	// Stopped has the fingerprints of the members that were not running.
 	Stopped map[string]hostdata.Fingerprint `json:"stopped,omitempty"`
+
+	serves int64 // the revision that the serving members reported to the planner, or 0
 }
 
 // Request implements [frame.Job].
@@ -164,7 +171,7 @@ func (j *restoreJob) Request(args []string) (words []string, err error) {
 	if j.allowStale {
 		words = append(words, "--allow-stale")
 	}
-	return slices.Concat(words, given("--undo", j.undo), given("--from", j.from), j.words(), agreed("--no-v2", j.noV2)), err
+	return slices.Concat(words, given("--undo", j.undo), given("--from", j.from), j.words(), agreed("--no-v2", j.noV2), agreed("--exact", j.exact)), err
 }
 
 // Plan implements [frame.Job].
@@ -219,6 +226,9 @@ func (j *restoreJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 		return p, r
 	}
 	d.Replaced = j.findReplaced(ctx, env, sites, d, from)
+	if err := j.weighNewer(env, &p, &d, sites, from); err != nil {
+		return p, err
+	}
 	if err := j.weighLosses(env.Ask, &p, &d, from); err != nil {
 		return p, err
 	}
@@ -255,11 +265,11 @@ func (j *restoreJob) findOld(
 			strings.Join(lists.Map(views, view.describe), ", "))
 	}
 	members := d.addViews(views)
-	d.Reached, d.Auth = d.Old.Revision, authNow(sites, views)
+	d.Reached, d.serves, d.Auth = d.Old.Revision, d.Old.Revision, authNow(sites, views)
 	unasked := func(s site) bool { // a running member of the serving cluster has nothing that it lacks
 		return !s.Running || !slices.ContainsFunc(members, s.definedAs)
 	}
-	if err := examine(ctx, env, sites, unasked); err != nil { // the restore needs none of it
+	if err := j.examine(ctx, env, sites, unasked); err != nil { // the restore needs none of it
 		mayServe := func(s site) bool { return s.Running && s.Usage.Exists && unasked(s) && s.Data == nil }
 		if slices.ContainsFunc(sites, mayServe) {
 			return nil, verdict.Of("the restore undoes only what its plan shows", err)
@@ -282,11 +292,6 @@ func (j *restoreJob) findOld(
 		if newest.AuthEnabled || c.Complete { // otherwise a lost write may have enabled it
 			d.Auth = cmp.Or(d.Auth, survey.AuthOf(newest.AuthEnabled))
 		}
-		laterUsers := newest.Revision == d.Revision && from.AuthRevision > 0 && newest.AuthRevision > from.AuthRevision
-		if j.point == (backup.Point{}) && !d.Serving && (newest.Revision > d.Revision || laterUsers) {
-			p.Warnings = append(p.Warnings, fmt.Sprintf("%s has newer data than the %s; `%s` would keep it",
-				c.Source.Name, from.kind(), j.command(env)("recover")))
-		}
 	} else {
 		members, d.Old.UnseenTerms = from.Members, timeline.ClockTerm(time.Now())
 	}
@@ -302,7 +307,7 @@ func explainRestore(p *frame.Plan, d restorePlan, from origin) {
 	p.Observed = len(p.Summary)
 	p.Summary = append(p.Summary,
 		fmt.Sprintf("Restore %s to revision %d: %s.", strings.Join(d.Members, ", "), d.Revision, from.Title),
-		"The revision jumps by a billion and the history is compacted, so that watchers start again.")
+		"The revision jumps ahead and the history is compacted, so that watchers start again.")
 	p.Summary = append(p.Summary, from.Notes...)
 	warn := func(format string, args ...any) { p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...)) }
 	p.Accepts.Loss = &frame.Loss{After: d.Revision, Reached: d.Reached}
@@ -324,10 +329,6 @@ func explainRestore(p *frame.Plan, d restorePlan, from origin) {
 		warn("every change after revision %d is undone; the cluster has reached revision %d", d.Revision, d.Reached)
 	default:
 		warn("every change after revision %d is undone", d.Revision)
-	}
-	if unseen {
-		warn("if the cluster was restored or recovered after its last backup, the jump may be too small: " +
-			"in that case, restart every client that watches or caches keys")
 	}
 	if d.Serving {
 		p.AcceptOutage("the cluster is unavailable from the stop until the start")

@@ -89,9 +89,9 @@ func TestRecoverMarksAStaleBackup(t *testing.T) {
 	}
 	var p frame.Plan
 	source := &data{Log: rebuild.Log{ClusterID: 7}}
-	err = new(recoverJob).compareArchive(t.Context(), nil, &p, recoverPlan{Archive: end}, source)
-	if err != nil || len(p.Summary) != 1 || !strings.Contains(p.Summary[0], "POSSIBLY STALE") {
-		t.Errorf("%q, %v", p.Summary, err)
+	losses := new(recoverJob).compareArchive(t.Context(), nil, &p, recoverPlan{Archive: end}, source)
+	if losses != nil || len(p.Summary) != 1 || !strings.Contains(p.Summary[0], "POSSIBLY STALE") {
+		t.Errorf("%q, %v", p.Summary, losses)
 	}
 }
 

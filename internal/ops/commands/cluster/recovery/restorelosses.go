@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"theseus/internal/base/advice"
 	"theseus/internal/base/lists"
@@ -13,7 +14,9 @@ import (
 	"theseus/internal/ops/client/v2client"
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/data/rebuild"
+	"theseus/internal/ops/data/salvage"
 	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/observe/survey"
 )
@@ -44,8 +47,8 @@ func (j *restoreJob) findReplaced(ctx context.Context, env *frame.Env, sites []s
 		r.askV2(ctx, env, s.Name)
 		return r
 	}
-	if withData := lists.Filter(sites, func(s site) bool { return s.Data != nil && !s.blank() }); len(withData) > 0 {
-		newest := slices.MaxFunc(withData, func(a, b site) int { return compareLogs(&a, &b) }).Data
+	if used := lists.Filter(withData(sites), func(s site) bool { return !s.blank() }); len(used) > 0 {
+		newest := slices.MaxFunc(used, func(a, b site) int { return compareLogs(&a, &b) }).Data
 		r.HasV2, r.V2Auth = newest.HasV2, newest.V2Auth
 	}
 	return r
@@ -78,6 +81,85 @@ func (r replaced) exposure(auth survey.Auth, v2Open bool) string {
 		return "v2 authentication is turned OFF, because the restored state lacks it"
 	}
 	return ""
+}
+
+// wantsLatest reports whether the operator has named no point, and so has not chosen to go back.
+func (j *restoreJob) wantsLatest() bool {
+	return j.point == (backup.Point{}) && j.snapshot+j.undo == ""
+}
+
+// examine is [examine] that also sets [site.Readable], if the restore is to lose nothing.
+func (j *restoreJob) examine(ctx context.Context, env *frame.Env, sites []site, wanted func(site) bool) error {
+	return withWork(env, func(work string) error {
+		err := readData(ctx, env, sites, work, wanted)
+		for i := range sites {
+			if s := &sites[i]; err == nil && s.Fault != "" && j.wantsLatest() {
+				s.Readable = whatIsLeft(ctx, env, salvage.Member{Name: s.Name, DataDir: copyDir(work, i)}).Revision
+			}
+		}
+		return err
+	})
+}
+
+// beyondArchive returns what the members have or may have beyond the archive's latest state.
+func (d restorePlan) beyondArchive(sites []site, from origin, command commandLine) (all []forfeit) {
+	latest, serving := from.point(), d.serves
+	keep := advice.Or(advice.Stepsf("keep that with `%s`", command("recover")), goBack(from.Revision, command))
+	if d.Serving {
+		keep = goBack(from.Revision, command)
+	}
+	// A cluster that serves has every write of its history, so a lower revision is of another.
+	if serving > 1 && (serving < latest.Revision || replica.WrittenSince(latest.Revision, serving)) {
+		all = append(all, lose(fmt.Sprintf("the cluster has writes that the archive lacks: it is at revision %d, and the archive ends at %d",
+			serving, latest.Revision), keep))
+	}
+	for _, s := range reachable(sites) {
+		reached := replica.Point{Revision: s.Readable}
+		if s.Data != nil {
+			reached.Revision = s.Data.Revision
+			if latest.AuthRevision > 0 { // otherwise the archive does not say
+				reached.AuthRevision = s.Data.AuthRevision
+			}
+		}
+		if !replica.WrittenSince(latest.Revision, reached.Revision) {
+			reached.Revision = min(reached.Revision, latest.Revision)
+		}
+		switch {
+		case reached.After(latest) && reached.Revision > serving:
+			all = append(all, lose(fmt.Sprintf("%s has newer data than the archive: it has reached revision %d, and the archive ends at %d",
+				s.Name, reached.Revision, latest.Revision), keep))
+		case serving == 0 && s.Usage.Exists && s.Data == nil && s.Fault == "":
+			all = append(all, forfeit{Gap: outcome.Unverified("the data of "+s.Name+" was not read, and may be newer than the archive", keep)})
+		}
+	}
+	return all
+}
+
+func goBack(revision int64, command commandLine) advice.Next {
+	return advice.Stepsf("go back to the archived state with `%s`", command("restore", "--revision", strconv.FormatInt(revision, 10)))
+}
+
+// weighNewer obtains the consent that a restore of the latest state needs if the members have more.
+func (j *restoreJob) weighNewer(env *frame.Env, p *frame.Plan, d *restorePlan, sites []site, from origin) error {
+	if !j.wantsLatest() {
+		return nil
+	}
+	losses := d.beyondArchive(sites, from, j.command(env))
+	d.Keeps = len(losses) == 0
+	return j.giveUp(env.Ask, p, d.Revision, losses)
+}
+
+// checkKeeps needs the consent if a plan that gives up no write would lose those of a member at a revision.
+func (r *restoreRun) checkKeeps(revision int64) error {
+	d := r.plan
+	if !d.Keeps || !replica.WrittenSince(d.Revision, revision) {
+		return nil
+	}
+	why := fmt.Sprintf("the cluster has taken writes since the plan was made, and the archive ends at revision %d", d.Revision)
+	if err := r.job.exact.Require(nil, consent.Loss{Why: why, Instead: goBack(d.Revision, r.job.command(r.Env))}); err != nil {
+		return err
+	}
+	return r.SaveGap(outcome.Missing(why, advice.Next{}))
 }
 
 // weighLosses obtains the consents that a restore needs, and records in p what keeps its result from being complete.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"theseus/internal/base/lists"
 	"theseus/internal/base/wait"
@@ -13,6 +14,7 @@ import (
 	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/data/rebuild"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/output/human"
 )
@@ -60,7 +62,23 @@ func (r *restoreRun) do(ctx context.Context, s frame.Step) (string, error) {
 	if err := readErrors(sites); err != nil {
 		return "", err
 	}
+	if err := r.checkLastWrites(ctx, sites); err != nil {
+		return "", err
+	}
 	return result, r.Save(stoppedKey, fingerprints(sites))
+}
+
+// checkLastWrites looks for writes that a serving cluster has taken between the last check and its stop.
+func (r *restoreRun) checkLastWrites(ctx context.Context, sites []site) error {
+	if !r.plan.Keeps || !r.plan.Serving {
+		return nil
+	}
+	sites = slices.Clone(sites)
+	err := examine(ctx, r.Env, sites, everyone)
+	for _, s := range withData(sites) {
+		err = cmp.Or(err, r.checkKeeps(s.Data.Revision))
+	}
+	return err
 }
 
 // surveySame makes sure that the cluster is still the plan's. It returns the sites of the plan's members,
@@ -75,6 +93,9 @@ func (r *restoreRun) surveySame(ctx context.Context) ([]site, []view, error) {
 	for _, v := range views {
 		if v.ClusterID != d.Old.ClusterID || !slices.Contains(d.Old.IDs, v.ID) {
 			return nil, nil, r.changed(v.Name + " serves as a member that the plan does not know")
+		}
+		if err := r.checkKeeps(v.Revision); err != nil {
+			return nil, nil, err
 		}
 	}
 	if d.Auth == survey.AuthOff && authNow(sites, views) == survey.AuthOn {
@@ -111,7 +132,7 @@ func (r *restoreRun) checkShown(s site, mayGrow bool) error {
 	case d.ClusterID == old.ClusterID && !slices.Contains(old.IDs, d.MemberID) && d.LastTerm > old.Term:
 		return r.changed("the data of " + s.Name + " has been replaced since the plan was made")
 	}
-	return nil
+	return r.checkKeeps(s.Data.Revision)
 }
 
 // checkStop is the precondition of stopping the members.
@@ -158,7 +179,7 @@ func (r *restoreRun) rebuild(ctx context.Context) (result string, err error) {
 		}
 		// The pin belongs to an upgrade of today's cluster, not to the data.
 		t := d.Old.successor(*cmp.Or(d.PinTTL, &db.PinTTL))
-		t.BumpTo = max(d.Old.Revision, db.Revision) + rebuild.RevisionGap
+		t.BumpTo = replica.NextRevision(max(d.Old.Revision, db.Revision), time.Now())
 		got, err := r.upload(ctx, sites, db, t, work, built{})
 		result = fmt.Sprintf("%s of revision %d; the new cluster starts at revision %d",
 			human.Count(got.Keys, "key"), db.Revision, got.Revision)

@@ -57,8 +57,6 @@ func (j *recoverJob) salvage(ctx context.Context, env *frame.Env, sites []site, 
 		return j.salvageSome(ctx, env, sites, damaged, work, newest, intact...)
 	case len(damaged) > 0:
 		return j.salvageSome(ctx, env, sites, damaged, work, newest)
-	case j.from != "":
-		return nil
 	}
 	return j.salvageNewer(ctx, env, sites, work, newest)
 }

@@ -8,6 +8,7 @@ import (
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/data/salvage"
+	"theseus/internal/ops/judge/replica"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/run/health"
 )
@@ -16,7 +17,7 @@ import (
 type Sample struct {
 	rebuild.Log
 	rebuild.State
-	History rebuild.History
+	History replica.History
 	// Fault says why the data cannot be read. The rest is then zero, except for Damaged, and the end of the log.
 	Fault string
 	// Damaged means that the fault is in the files, and not in getting a copy of them.
@@ -33,7 +34,8 @@ func ReadSample(ctx context.Context, env *frame.Env, h survey.Host) (Sample, err
 	err := withWork(env, func(work string) error {
 		err := readData(ctx, env, one, work, everyone)
 		if err == nil && one[0].Fault != "" {
-			log = endOfDamagedLog(ctx, env, salvage.Member{Name: h.Name, DataDir: copyDir(work, 0)})
+			last := whatIsLeft(ctx, env, salvage.Member{Name: h.Name, DataDir: copyDir(work, 0)}).Last
+			log = rebuild.Log{LastTerm: last.Term, LastIndex: last.Index}
 		}
 		return err
 	})
@@ -54,14 +56,13 @@ func ReadSample(ctx context.Context, env *frame.Env, h survey.Host) (Sample, err
 	return Sample{Log: s.Data.Log, State: s.Data.State, History: s.Data.DB.History}, nil
 }
 
-// endOfDamagedLog returns how far a damaged member's files show that its log has got.
-func endOfDamagedLog(ctx context.Context, env *frame.Env, m salvage.Member) rebuild.Log {
+// whatIsLeft returns how far a damaged member's files show that it has got.
+func whatIsLeft(ctx context.Context, env *frame.Env, m salvage.Member) salvage.Ranked {
 	groups, err := tools(env).Rank(ctx, []salvage.Member{m})
 	if err != nil || len(groups) == 0 { // nothing is left that shows it
-		return rebuild.Log{}
+		return salvage.Ranked{}
 	}
-	last := groups[0][0].Last
-	return rebuild.Log{LastTerm: last.Term, LastIndex: last.Index}
+	return groups[0][0]
 }
 
 // RemoveStaleCopies removes the copies that killed commands have left. The caller holds the journal's lock.

@@ -119,7 +119,7 @@ func (w swap) withFinalLogs(ctx context.Context, use func(sites []site, work str
 	}
 	return withWork(w.Env, func(work string) error {
 		w.Waiting("copying and reading the members' data")
-		if err := readData(ctx, w.Env, sites, work, everyone); err != nil {
+		if err := readSources(ctx, w.Env, sites, work); err != nil {
 			return err
 		}
 		return use(sites, work)

@@ -28,6 +28,7 @@ type Tools struct {
 	Password func(file string) (string, error)
 
 	Replay  func(ctx context.Context, dir string, o rebuild.ReplayOptions) (rebuild.Log, *rebuild.Database, error)
+	Compare func(ctx context.Context, all []rebuild.Replayed) error
 	Rank    func(ctx context.Context, members []salvage.Member) ([][]salvage.Ranked, error)
 	Salvage func(ctx context.Context, o salvage.Options, work string) (*salvage.Result, error)
 	Build   func(db *rebuild.Database, t rebuild.Target, out string) (rebuild.Result, error)
@@ -53,7 +54,7 @@ func tools(env *frame.Env) Tools {
 	}
 	return Tools{
 		WithWork: rebuild.WithWorkDir, RemoveStaleWork: rebuild.RemoveStaleWorkDirs, FreeBytes: vfs.Free, Password: textfile.Password,
-		Replay: salvage.Replay, Rank: salvage.Rank, Salvage: salvage.Run, Build: rebuild.Build,
+		Replay: salvage.Replay, Compare: rebuild.Compare, Rank: salvage.Rank, Salvage: salvage.Run, Build: rebuild.Build,
 		NewMemberID: rand.Uint64, ReadSnapshot: salvage.ReadSnapshot,
 		Accepts: (*rebuild.Database).Accepts, SetRootPassword: (*rebuild.Database).SetRootPassword,
 		Locate: backup.Locate, End: backup.End, ChangesAfter: backup.ChangesAfter, Catalog: backup.ReadEnds,

@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"errors"
 	"testing"
 
 	"theseus/internal/base/advice"
@@ -13,22 +12,20 @@ import (
 func TestAnUnreadArchiveDoesNotPermitALoss(t *testing.T) {
 	for name, c := range map[string]struct {
 		unread            error
-		from              string
 		complete, refused bool
 	}{
-		"slow":                 {unread: errSlowArchive, refused: true},
-		"no key":               {unread: objectstore.ErrSealed, refused: true},
-		"damaged":              {unread: objectstore.ErrDamaged, refused: true},
-		"nothing can be lost":  {unread: errSlowArchive, complete: true},
-		"the operator decides": {unread: errSlowArchive, from: "m1"},
-		"no archive":           {unread: errNoArchive},
-		"an empty archive":     {unread: backup.NoBackupError("dir:/a")},
+		"slow":                {unread: errSlowArchive, refused: true},
+		"no key":              {unread: objectstore.ErrSealed, refused: true},
+		"damaged":             {unread: objectstore.ErrDamaged, refused: true},
+		"nothing can be lost": {unread: errSlowArchive, complete: true},
+		"no archive":          {unread: errNoArchive},
+		"an empty archive":    {unread: backup.NoBackupError("dir:/a")},
 	} {
 		var p frame.Plan
-		j := recoverJob{from: c.from}
-		err := j.checkCompared(&p, recoverPlan{Source: "m1", Complete: c.complete}, c.unread, advice.Command)
-		if _, refused := errors.AsType[*frame.Refusal](err); refused != c.refused || refused == (len(p.Warnings) > 0) {
-			t.Errorf("%s: %v, warnings %q", name, err, p.Warnings)
+		d := recoverPlan{Source: "m1", Complete: c.complete}
+		losses := d.checkArchive(&p, c.unread, advice.Command)
+		if refused := len(losses) > 0; refused != c.refused || refused == (len(p.Warnings) > 0) {
+			t.Errorf("%s: %v, warnings %q", name, losses, p.Warnings)
 		}
 	}
 }

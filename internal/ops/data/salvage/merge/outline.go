@@ -65,6 +65,14 @@ func (o *Outline) Records() int {
 	return len(o.marks)
 }
 
+// Newest returns the highest revision, or 0.
+func (o *Outline) Newest() int64 {
+	if o.sort(); len(o.marks) == 0 {
+		return 0
+	}
+	return o.marks[len(o.marks)-1].Main
+}
+
 // LastPuts returns the last n puts, or all if there are fewer.
 func (o *Outline) LastPuts(n int) (puts []Put) {
 	o.sort()

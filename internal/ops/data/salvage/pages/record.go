@@ -62,7 +62,7 @@ type Record struct {
 	Create, Version, Lease int64
 	Deleted                bool
 	Trust                  Trust
-	ZeroSector             bool  // in a sound leaf: it is Zeroed, even if its Trust is lower
+	ZeroSector             bool  // in a sound leaf: it has zeros that begin or end with a sector, as lost ones do
 	ValueOffset            int64 // in the file
 }
 
@@ -79,7 +79,7 @@ func (f *File) Records(l Leaf) ([]Record, bool) {
 		}
 		r.Trust = cmp.Or(f.Trust, r.Trust)
 		if r.Trust != Verified && r.hasZeroSector(i == len(l.Items)-1 && r.Lease == 0) {
-			r.Trust, r.ZeroSector = min(r.Trust, Zeroed), true
+			r.Trust, r.ZeroSector = min(r.Trust, Zeroed), r.hasAlignedZeros()
 		}
 		records[i] = r
 	}
@@ -128,6 +128,29 @@ func (r *Record) hasZeroSector(padded bool) bool {
 		}
 		endsBinary := len(part) == 1 && bytes.IndexByte(r.Value, 0) < at
 		return !endsBinary && (first == 0 || !isZero(r.Value))
+	}
+	return false
+}
+
+// nearBytes is how many zeros of a binary value's own may adjoin a lost sector.
+const nearBytes = 4
+
+// hasAlignedZeros reports whether a run of zeros fits the sectors that it covers. Lost sectors leave such a run. The
+// zeros that a client has written, as in a tar file, begin and end wherever the value happens to lie in the file.
+func (r *Record) hasAlignedZeros() bool {
+	for at := int(-r.ValueOffset & (sectorBytes - 1)); at < len(r.Value); at += sectorBytes {
+		end := len(r.Value) - len(bytes.TrimLeft(r.Value[at:], "\x00"))
+		if end-at < sectorBytes && end < len(r.Value) {
+			continue
+		}
+		before, after := at-len(bytes.TrimRight(r.Value[:at], "\x00")), (end-at)%sectorBytes
+		if end == len(r.Value) { // the value's end says nothing
+			return before <= nearBytes
+		}
+		if before == 0 || after == 0 || max(before, after) <= nearBytes {
+			return true
+		}
+		at = end - after
 	}
 	return false
 }

@@ -1,4 +1,4 @@
-package rebuild
+package replica
 
 import (
 	"cmp"
@@ -6,8 +6,6 @@ import (
 	"slices"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
-
-	"theseus/internal/statemachine/mvcc"
 )
 
 // historyKeys bounds the keys of a [History].
@@ -104,12 +102,11 @@ func (h History) MatchKeys(newer History) (agree, conflict int) {
 	return agree, conflict
 }
 
-// sampleHistory describes the committed entries, and the store that has applied them.
-func sampleHistory(kv *mvcc.Store, commit uint64, committed []EntrySum) (History, error) {
-	h := History{Commit: commit, Entries: committed}
-	h.Revision, _ = kv.Revision()
-	h.Horizon = h.Revision
-	err := eachKey(kv, func(k *mvccpb.KeyValue) {
+// SampleHistory describes the committed entries, and a store that has applied them and is at a revision. keys calls
+// its argument with each key of that store.
+func SampleHistory(commit uint64, committed []EntrySum, revision int64, keys func(func(*mvccpb.KeyValue)) error) (History, error) {
+	h := History{Commit: commit, Entries: committed, Revision: revision, Horizon: revision}
+	err := keys(func(k *mvccpb.KeyValue) {
 		name := fnv.New64a()
 		name.Write(k.Key)
 		h.Keys = append(h.Keys, KeySum{Name: name.Sum64(), Created: k.CreateRevision, Modified: k.ModRevision})
