@@ -129,7 +129,11 @@ func (d *dataDir) Describe(ctx context.Context) (o facts.Offline, v2 facts.V2Dis
 		if state.Downgrade.Enabled {
 			o.Lowering = state.Downgrade.Target
 		}
+		o.Log = facts.RaftLog{ID: data.MemberID, ClusterID: data.ClusterID, Last: facts.Position{Term: data.Last.Term, Index: data.Last.Index}}
 		for _, m := range state.Members {
+			if !m.Learner {
+				o.Log.Voters = append(o.Log.Voters, m.ID)
+			}
 			o.Peers = append(o.Peers, facts.Peer{ID: m.ID, Name: m.Name, Peers: strings.Split(m.PeerURL, ","), Learner: m.Learner})
 		}
 		slices.SortFunc(o.Peers, func(a, b facts.Peer) int { return strings.Compare(a.Name, b.Name) })

@@ -20,6 +20,8 @@ type Offline struct {
 	ID        uint64 `json:"id,omitempty"`
 	ClusterID uint64 `json:"clusterID,omitempty"`
 	Peers     []Peer `json:"peers,omitempty"`
+	// Log is also known if only the database is damaged.
+	Log RaftLog `json:"log,omitzero"`
 	// Cluster is the cluster version that the member will have once it has replayed its log.
 	Cluster version.Version `json:"cluster,omitzero"`
 	// Storage is zero before etcd 3.6.

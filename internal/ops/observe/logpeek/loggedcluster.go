@@ -1,6 +1,7 @@
 package logpeek
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -35,8 +36,8 @@ type Cluster struct {
 	Expelled []facts.Peer
 	// listless means that the snapshot has no member list, so that only the database has a whole one.
 	listless bool
-	// needs35 means that the log has an entry on which etcd before 3.5 exits: the start of an etcd 3.6, or an AuthStatus.
-	needs35 bool
+	// needs is the oldest etcd that does not exit on an entry of the log: the start of an etcd 3.6, or an AuthStatus.
+	needs version.Version
 
 	inSnapshot version.Version
 	committed  version.Version // the last that the log sets; zero if there is none
@@ -44,12 +45,12 @@ type Cluster struct {
 	lowering   *version.Version
 }
 
-func newLoggedCluster(log wal.Contents, snapshot []byte) (c Cluster, err error) {
+func newLoggedCluster(log wal.Contents, snapshot raftpb.Snapshot) (c Cluster, err error) {
 	c.commit = log.State.Commit
-	if c.ids, err = wal.ParseMetadata(log.Metadata); err != nil || snapshot == nil {
+	if c.ids, err = wal.ParseMetadata(log.Metadata); err != nil || snapshot.Data == nil {
 		return c, err
 	}
-	tree, err := member.ParseV2(snapshot)
+	tree, err := member.ParseV2(snapshot.Data)
 	if err != nil {
 		return c, err
 	}
@@ -57,7 +58,12 @@ func newLoggedCluster(log wal.Contents, snapshot []byte) (c Cluster, err error) 
 	for _, m := range members {
 		c.peers = append(c.peers, peerOf(m))
 	}
-	c.listless = len(members) == 0
+	if c.listless = len(members) == 0; c.listless { // the IDs are enough to count votes
+		state := snapshot.Metadata.ConfState
+		for _, id := range slices.Concat(state.Voters, state.Learners) {
+			c.peers = append(c.peers, facts.Peer{ID: id, Learner: !slices.Contains(state.Voters, id)})
+		}
+	}
 	text, _ := tree.Get(v2VersionPath)
 	c.inSnapshot, _ = version.Parse(text) // a restored store has none
 	return c, err
@@ -83,9 +89,9 @@ func (c *Cluster) replay(e raftpb.Entry) error {
 	case r.ClusterVersionSet != nil:
 		c.setVersion(e.Index, r.ClusterVersionSet.Ver)
 	case r.AuthStatus != nil:
-		c.needs35 = true
+		c.needs = cmp.Or(c.needs, version.V(3, 4, 31))
 	case r.ClusterMemberAttrSet != nil:
-		c.needs35 = true
+		c.needs = version.V3_5
 		set := r.ClusterMemberAttrSet
 		c.publish(set.Member_ID, set.MemberAttributes.GetName(), set.MemberAttributes.GetClientUrls())
 	case r.DowngradeInfoSet != nil && (e.Index <= c.commit || !r.DowngradeInfoSet.Enabled):
@@ -165,6 +171,21 @@ func (c *Cluster) changeMembers(e raftpb.Entry) error {
 	return nil
 }
 
+// raftLog sums up the log that c has replayed.
+func (c *Cluster) raftLog(from wal.Snapshot, entries []raftpb.Entry) facts.RaftLog {
+	log := facts.RaftLog{ID: c.ids.NodeID, ClusterID: c.ids.ClusterID}
+	for _, p := range c.peers {
+		if !p.Learner {
+			log.Voters = append(log.Voters, p.ID)
+		}
+	}
+	log.Append(facts.Position{Term: from.Term, Index: from.Index}, true)
+	for _, e := range entries {
+		log.Append(facts.Position{Term: e.Term, Index: e.Index}, e.Index <= c.commit)
+	}
+	return log
+}
+
 // IndexesAllEntries reports whether the database's index must have reached that of the snapshot.
 func (c *Cluster) IndexesAllEntries() bool { return c.inSnapshot.AtLeast(version.V3_5) }
 
@@ -190,8 +211,8 @@ func (c *Cluster) With(db dbpeek.Stored) facts.Offline {
 			o.Cluster = v
 		}
 	}
-	if c.needs35 && !o.Cluster.IsZero() && o.Cluster.Less(version.V3_5) {
-		o.Entries = version.V3_5
+	if !o.Cluster.IsZero() && o.Cluster.Less(c.needs) {
+		o.Entries = c.needs
 	}
 	o.Lowering, _ = version.Parse(db.Downgrade) // zero without one
 	if c.lowering != nil {

@@ -45,10 +45,10 @@ func TestEntriesOfASkippedVersion(t *testing.T) {
 	}
 }
 
-func TestAuthStatusNeedsEtcd35(t *testing.T) {
+func TestAuthStatusNeedsALatePatchOfEtcd34(t *testing.T) {
 	var log Cluster
 	err := log.replay(raftpb.Entry{Index: 9, Data: api.AppendInternal(nil, api.FieldAuthStatus, nil, nil)})
-	if got := log.With(dbpeek.Stored{Version: version.V3_4}).Entries; err != nil || got != version.V3_5 {
+	if got := log.With(dbpeek.Stored{Version: version.V3_4}).Entries; err != nil || got != version.V(3, 4, 31) {
 		t.Errorf("got %s, %v", got, err)
 	}
 }

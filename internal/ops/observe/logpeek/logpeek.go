@@ -1,7 +1,7 @@
 // Package logpeek reads what a member would replay at its next start: its newest Raft snapshot, and the log behind it.
 //
 // Those show its cluster, and its v2 data. etcd 3.6 exits on v2 keys and on the entries of v2 clients and health
-// probes. etcd 3.7 exits on any v2 entry, and etcd 3.5 writes one at every start.
+// probes. Before 3.7.4, etcd 3.7 exits on any v2 entry, and etcd 3.5 writes one at every start.
 package logpeek
 
 import (
@@ -36,6 +36,7 @@ type Log struct {
 	Tree     *v2tree.Tree // the v2 store at the end of the log
 
 	Cluster Cluster
+	Raft    facts.RaftLog
 }
 
 // Hidden reports whether an error of [Read] says that the member's set-up does not show its data directory.
@@ -48,7 +49,9 @@ func Hidden(err error) bool {
 func Read(ctx context.Context, hosts survey.Hosts, name string) (log Log, err error) {
 	err = hosts.WithData(ctx, name, func(d hostdata.Dir) (err error) {
 		if known, ok := d.(hostdata.Describer); ok {
-			_, log.V2Disk, err = known.Describe(ctx)
+			var o facts.Offline
+			o, log.V2Disk, err = known.Describe(ctx)
+			log.Raft = o.Log
 			return err
 		}
 		log, err = ReadDir(ctx, d)
@@ -84,8 +87,8 @@ func read(ctx context.Context, d hostdata.Dir, extent hostdata.LogExtent) (_ Log
 func examine(dir string) (Log, error) {
 	from, snapshot, err := newestSnapshot(dir)
 	store := v2store.New()
-	if err == nil && snapshot != nil {
-		store, err = v2store.Parse(snapshot)
+	if err == nil && snapshot.Data != nil {
+		store, err = v2store.Parse(snapshot.Data)
 	}
 	if err != nil {
 		return Log{}, err
@@ -103,6 +106,7 @@ func examine(dir string) (Log, error) {
 	if err != nil {
 		return Log{}, fmt.Errorf("read the copy of the log: %w", err)
 	}
+	log.Raft = log.Cluster.raftLog(from, outline.Entries)
 	if log.Tree, err = v2tree.Decode(store.Snapshot(nil)); err != nil {
 		return Log{}, err
 	}
@@ -111,19 +115,19 @@ func examine(dir string) (Log, error) {
 	return log, nil
 }
 
-// newestSnapshot returns the snapshot from which the member would start, and its v2 store, or nil.
-func newestSnapshot(dir string) (wal.Snapshot, []byte, error) {
+// newestSnapshot returns the snapshot from which the member would start, and its contents, which are zero without one.
+func newestSnapshot(dir string) (wal.Snapshot, raftpb.Snapshot, error) {
 	logged, err := wal.Snapshots(filepath.Join(dir, "wal"), wal.Options{})
 	if err != nil {
-		return wal.Snapshot{}, nil, err
+		return wal.Snapshot{}, raftpb.Snapshot{}, err
 	}
 	files, err := snap.Open(vfs.OS, filepath.Join(dir, "snap"))
 	if err != nil {
-		return wal.Snapshot{}, nil, err
+		return wal.Snapshot{}, raftpb.Snapshot{}, err
 	}
 	ids, err := files.List()
 	if err != nil {
-		return wal.Snapshot{}, nil, err
+		return wal.Snapshot{}, raftpb.Snapshot{}, err
 	}
 	for _, id := range ids { // newest first
 		i := slices.IndexFunc(logged, func(s wal.Snapshot) bool { return s.Index == id.Index && s.Term == id.Term })
@@ -132,14 +136,14 @@ func newestSnapshot(dir string) (wal.Snapshot, []byte, error) {
 		}
 		s, err := files.Load(id)
 		if err != nil {
-			return wal.Snapshot{}, nil, err
+			return wal.Snapshot{}, raftpb.Snapshot{}, err
 		}
-		return logged[i], s.Data, nil
+		return logged[i], *s, nil
 	}
 	if len(ids) > 0 && !slices.ContainsFunc(logged, func(s wal.Snapshot) bool { return s.Index == 0 }) {
-		return wal.Snapshot{}, nil, errors.New("the log records none of the Raft snapshots")
+		return wal.Snapshot{}, raftpb.Snapshot{}, errors.New("the log records none of the Raft snapshots")
 	}
-	return wal.Snapshot{}, nil, nil
+	return wal.Snapshot{}, raftpb.Snapshot{}, nil
 }
 
 // replay applies an entry to the store. Changes of the membership count for the v2 index, on which

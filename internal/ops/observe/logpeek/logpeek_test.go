@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/url"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"testing"
 
@@ -26,12 +27,17 @@ func TestExamine(t *testing.T) {
 		}
 		return r.Node
 	}
+	var before facts.Position
 	expect := func(want facts.V2Disk) {
 		t.Helper()
 		log, err := examine(filepath.Join(m.Dir, "member"))
 		if err != nil || log.V2Disk != want {
 			t.Fatalf("got %+v, %v; want %+v", log.V2Disk, err, want)
 		}
+		if raft := log.Raft; !slices.Equal(raft.Voters, []uint64{raft.ID}) || raft.Last.Term != 2 || raft.Last.Compare(before) <= 0 || raft.Lacks(before) {
+			t.Fatalf("got %+v after %s", raft, before)
+		}
+		before = log.Raft.Last
 		served, err := v2.Read(t.Context())
 		if err != nil {
 			t.Fatal(err)

@@ -53,7 +53,7 @@ func AddOffline(ctx context.Context, hosts survey.Hosts, m *facts.Member) {
 	}
 	switch {
 	case isDamage(err):
-		o = facts.Offline{Damage: remote.OneLine(err)}
+		o = facts.Offline{Damage: remote.OneLine(err), Log: o.Log}
 	case err != nil:
 		o = facts.Offline{DataErr: remote.OneLine(err)}
 	case h.Usage.Fenced:
@@ -134,7 +134,9 @@ func describe(ctx context.Context, d hostdata.Dir) (o facts.Offline, v2 facts.V2
 			break
 		}
 	}
-	return log.Cluster.With(db), log.V2Disk, err
+	o = log.Cluster.With(db)
+	o.Log = log.Raft
+	return o, log.V2Disk, err
 }
 
 // peek reads the database, which must reach the snapshot from which the log was read.

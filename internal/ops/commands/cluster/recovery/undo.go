@@ -23,6 +23,7 @@ import (
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/run/health"
+	"theseus/internal/ops/run/startgate"
 )
 
 // The steps of an undo.
@@ -222,7 +223,7 @@ func (w swap) restart(ctx context.Context) (string, error) {
 	}
 	members := slices.Sorted(maps.Keys(w.wasUp))
 	check := func(ctx context.Context, s site) error { return w.checkAsBefore(ctx, s, w.wasUp[s.Name]) }
-	return strings.Join(members, ", ") + " started", each(members, func(_ int, name string) error {
+	start := func(_ int, name string) error {
 		err := w.startIf(ctx, name, check)
 		if e, ok := errors.AsType[*executor.StartError](err); ok && e.Cause == executor.Exited && !w.wasUp[name] {
 			return nil // it has no data, and is back in its crash loop
@@ -234,7 +235,9 @@ func (w swap) restart(ctx context.Context) (string, error) {
 			return err
 		}
 		return w.checkRuns(ctx, name)
-	})
+	}
+	gate := startgate.Gate{Hosts: hosts(w.Env), Names: members, File: w.File, Limits: w.Limits, Screen: w.Screen, Lenient: true}
+	return strings.Join(members, ", ") + " started", gate.Start(ctx, members, func(group []string) error { return each(group, start) })
 }
 
 // pods returns the executors of the members that stay stopped until they are released.

@@ -1,6 +1,8 @@
 package startstop
 
 import (
+	"slices"
+
 	"theseus/internal/base/advice"
 	"theseus/internal/base/lists"
 	"theseus/internal/etcd/facts"
@@ -24,6 +26,11 @@ func (s sinceStop) restored(h survey.Host) bool {
 	stopped := s.stop.Member(h.Name)
 	later := !stopped.Written.IsZero() && h.Usage.RestoreTerm > stopped.RestoreTerm
 	return later || (h.Usage.Restored && !s.untouched(h))
+}
+
+// intact reports whether the cluster served until the stop, and no member's data has changed since.
+func (s sinceStop) intact() bool {
+	return s.stop.Voters > 0 && !slices.ContainsFunc(s.all, func(h survey.Host) bool { return h.Active() || !s.untouched(h) })
 }
 
 // most reports whether something holds for a quorum of the members.

@@ -22,6 +22,7 @@ import (
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/run/health"
 	"theseus/internal/ops/run/runner"
+	"theseus/internal/ops/run/startgate"
 )
 
 // Start is `theseus cluster start`.
@@ -29,11 +30,12 @@ var Start = frame.Command{
 	Name:  "start",
 	Short: "start the members that are stopped",
 	Long: `Starts the stopped members, and waits until they are healthy. It leaves out a member
-that cannot start, has no data, or is defined with force-new-cluster, and then exits with 3.`,
+that cannot start, has no data, or is defined with force-new-cluster, and then exits with 3.
+If the members' logs differ, it starts the newest with a bare quorum, and then the others.`,
 	Example: "theseus cluster start -f local/cluster.yaml",
 	New: func(flags *pflag.FlagSet) frame.Job {
 		j := &startJob{}
-		flags.BoolVar(&j.force, "force", false, "also start members whose data is older than at the last stop")
+		flags.BoolVar(&j.force, "force", false, "start members even if their data is old, and give up the later writes")
 		return j
 	},
 
@@ -41,10 +43,13 @@ that cannot start, has no data, or is defined with force-new-cluster, and then e
 	Diagnoses:  frame.AllServe,
 }
 
-type startJob struct{ job }
+type startJob struct {
+	job
+	gate *startgate.Gate // nil until the first start of a resumed run
+}
 
 // Plan implements frame.Job.
-func (j startJob) Plan(ctx context.Context, env *frame.Env) (frame.Plan, error) {
+func (j *startJob) Plan(ctx context.Context, env *frame.Env) (frame.Plan, error) {
 	if r := refusal(refuseStatefulSet(env)); r != nil {
 		judge, _ := env.Look(ctx) // without it, the advice names no pod
 		return frame.Plan{}, verdict.No(r.Why, safety.RevivePods(judge))
@@ -69,6 +74,9 @@ func (j startJob) Plan(ctx context.Context, env *frame.Env) (frame.Plan, error) 
 	}
 	if j.force {
 		p.Result.Revision = judge.Revision()
+	}
+	if err == nil && len(p.Steps) > 0 {
+		err = j.order(ctx, env, judge, all, &p)
 	}
 	return p, err
 }
@@ -142,10 +150,20 @@ func planStart(env *frame.Env, judge safety.Judge, all []survey.Host) (p frame.P
 }
 
 // Do implements frame.Job. A failed step ends the run, so it first starts the plan's remaining members.
-func (j startJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string, error) {
-	text, err := j.job.Do(ctx, run, s)
-	if err == nil || s.Kind != kindStart {
-		return text, err
+func (j *startJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string, error) {
+	if s.Kind != kindStart {
+		return j.job.Do(ctx, run, s)
+	}
+	if j.gate == nil {
+		gate, err := j.resumedGate(run)
+		if err != nil {
+			return "", err
+		}
+		j.gate = gate
+	}
+	text, err := startThrough(ctx, run, j.gate, s.Member)
+	if err == nil {
+		return text, nil
 	}
 	at := slices.IndexFunc(run.Plan.Steps, func(other frame.Step) bool { return other.ID == s.ID })
 	for _, later := range run.Plan.Steps[at+1:] {
@@ -154,7 +172,7 @@ func (j startJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string,
 		}
 		failure := CanStart(run.Env, later.Member).Check(ctx)
 		if failure == nil {
-			text, failure = j.job.Do(ctx, run, later)
+			text, failure = startThrough(ctx, run, j.gate, later.Member)
 		}
 		if failure != nil {
 			text = failure.Error()
@@ -165,7 +183,7 @@ func (j startJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string,
 }
 
 // Outdated implements frame.Guard. Without a member that has stopped since, there may be no quorum.
-func (startJob) Outdated(ctx context.Context, run *frame.Run) (string, error) {
+func (*startJob) Outdated(ctx context.Context, run *frame.Run) (string, error) {
 	judge, all, err := examine(ctx, run.Env)
 	if err != nil {
 		return "", err
@@ -194,13 +212,13 @@ func (startJob) Outdated(ctx context.Context, run *frame.Run) (string, error) {
 }
 
 // Harmless implements frame.Harmless.
-func (startJob) Harmless() bool { return true }
+func (*startJob) Harmless() bool { return true }
 
 // Destructive implements frame.Guard.
-func (startJob) Destructive(frame.Kind) bool { return false }
+func (*startJob) Destructive(frame.Kind) bool { return false }
 
 // Requires implements frame.Guard.
-func (startJob) Requires(run *frame.Run, s frame.Step) []runner.Precondition {
+func (*startJob) Requires(run *frame.Run, s frame.Step) []runner.Precondition {
 	if s.Kind != kindStart {
 		return nil
 	}
@@ -216,18 +234,13 @@ func (startJob) Requires(run *frame.Run, s frame.Step) []runner.Precondition {
 }
 
 // Undo implements frame.Guard. Members that have started stay up.
-func (startJob) Undo(context.Context, *frame.Run, frame.Ending) ([]frame.Step, error) {
+func (*startJob) Undo(context.Context, *frame.Run, frame.Ending) ([]frame.Step, error) {
 	return nil, nil
 }
 
 // verify waits until the members that the plan starts are healthy, in one cluster.
 func verify(ctx context.Context, run *frame.Run) (string, error) {
-	var names []string
-	for _, s := range run.Plan.Steps {
-		if s.Kind == kindStart {
-			names = append(names, s.Member)
-		}
-	}
+	names := started(run.Plan.Steps)
 	text, err := AwaitHealthy(ctx, run, names, run.Limits.Catchup)
 	if errors.Is(err, health.ErrTimedOut) {
 		err = cmp.Or(refuseStuck(ctx, run.Env), err)

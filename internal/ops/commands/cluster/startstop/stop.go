@@ -19,6 +19,7 @@ import (
 	"theseus/internal/ops/run/health"
 	"theseus/internal/ops/run/peercheck"
 	"theseus/internal/ops/run/runner"
+	"theseus/internal/ops/run/startgate"
 )
 
 // Stop is `theseus cluster stop`.
@@ -42,9 +43,10 @@ back. A member whose unit is enabled also starts when its host boots.`,
 type stopJob struct {
 	job
 
-	judge     safety.Judge // as of the first stop of this process
-	stopping  bool         // this process has begun to stop members
-	restarted []string     // by the undo of this process
+	judge     safety.Judge    // as of the first stop of this process
+	stopping  bool            // this process has begun to stop members
+	restarted []string        // by the undo of this process
+	gate      *startgate.Gate // of that undo
 }
 
 // Plan implements frame.Job.
@@ -161,7 +163,7 @@ func (j *stopJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string,
 	case kindVerify:
 		return Watch(ctx, run, j.restarted)
 	case kindStart:
-		text, err := j.job.Do(ctx, run, s)
+		text, err := startThrough(ctx, run, j.gate, s.Member)
 		if err == nil {
 			j.restarted = append(j.restarted, s.Member)
 		}
@@ -244,13 +246,22 @@ func (j *stopJob) checkStop(ctx context.Context, env *frame.Env, name string) er
 }
 
 // Undo implements frame.Guard. It starts the members that the run has stopped.
-func (*stopJob) Undo(_ context.Context, run *frame.Run, _ frame.Ending) (steps []frame.Step, err error) {
+func (j *stopJob) Undo(ctx context.Context, run *frame.Run, _ frame.Ending) (steps []frame.Step, err error) {
 	for _, s := range run.Plan.Steps {
 		if run.Saved(keyRan + s.Member) {
 			steps = append(steps, frame.Step{Kind: kindStart, Member: s.Member, Why: "start it again", Settles: true})
 		}
 	}
+	j.gate = newGate(run.Env, nil, true)
 	if len(steps) > 0 {
+		if _, served := j.judge.Serving(); !served { // else a quorum has just had every write
+			for _, h := range run.Hosts().All(ctx, survey.Process) {
+				if h.Running || run.Saved(keyRan+h.Name) {
+					j.gate.Names = append(j.gate.Names, h.Name)
+				}
+			}
+			sortStarts(steps, j.gate.Look(ctx).NewestFirst(started(steps)))
+		}
 		steps = append(steps, frame.Step{Kind: kindVerify, Why: "check that they stay up"})
 	}
 	return steps, nil
