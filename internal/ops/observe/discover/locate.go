@@ -17,6 +17,7 @@ import (
 
 	"theseus/internal/base/lists"
 	"theseus/internal/base/wait"
+	"theseus/internal/etcd/memberurl"
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/host/hostshell"
@@ -28,6 +29,7 @@ type hostScan struct {
 	login      string
 	loginTook  time.Duration
 	candidates []candidate // the likeliest first
+	empty      []hostscan.Found
 	unread     []error
 	err        error
 }
@@ -67,7 +69,7 @@ func (x *search) scanNow(ctx context.Context, login string) hostScan {
 	s.loginTook = time.Since(began)
 	s.err = remote.Bounded(ctx, findTimeout, func(ctx context.Context) error {
 		all, err := x.findAll(ctx, login)
-		s.unread = all.Unread
+		s.unread, s.empty = all.Unread, all.Empty
 		for _, f := range all.Members {
 			c := candidate{Found: f, wanted: hostscan.Wanted(f)}
 			if f.PID == 0 {
@@ -182,7 +184,18 @@ func (x *search) fitting(scan hostScan, m *pb.Member, r roster) (best *hostscan.
 			best = &f
 		}
 	}
+	if emptied := emptiedAs(m, scan.empty); best == nil && len(emptied) == 1 {
+		return &emptied[0]
+	}
 	return best
+}
+
+// emptiedAs returns the scripts without data that start m. No data vouches for them, so they must have its name and
+// one of its peer URLs.
+func emptiedAs(m *pb.Member, empty []hostscan.Found) []hostscan.Found {
+	return lists.Filter(empty, func(f hostscan.Found) bool {
+		return nameOf(f) == m.Name && memberurl.Overlap(initialRoster(f).members[0].PeerURLs, m.PeerURLs)
+	})
 }
 
 // belongs reports whether f, on a host that the operator has not named, is at the site of the first member. See

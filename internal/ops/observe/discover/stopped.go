@@ -56,8 +56,8 @@ func (s *Survey) findStopped(ctx context.Context, login string, like ...host.Spe
 	return all
 }
 
-// findDefined returns the members without a process on a host, whether or not an upgrade has touched them.
-func (s *Survey) findDefined(ctx context.Context, login string) []hostscan.Found {
+// findDefined returns the members without a process on a host that may be m, whether or not an upgrade has touched them.
+func (s *Survey) findDefined(ctx context.Context, login string, m *pb.Member) []hostscan.Found {
 	if hostshell.Prepare(ctx, hostshell.Login{SSH: login, SSHKey: s.sshKey}) != nil {
 		return nil
 	}
@@ -65,9 +65,13 @@ func (s *Survey) findDefined(ctx context.Context, login string) []hostscan.Found
 	defer cancel()
 	scan, _ := s.findAll(ctx, login) // as in findStopped
 	// A member that keeps crashing may have been started since the search for processes.
-	return lists.Filter(scan.Members, func(f hostscan.Found) bool {
+	defined := lists.Filter(scan.Members, func(f hostscan.Found) bool {
 		return f.PID == 0 || (s.forUpgrade && !slices.ContainsFunc(s.processes(), f.SameProcess))
 	})
+	if fitting := s.definitionsOf(ctx, m, defined); len(fitting) > 0 {
+		return fitting
+	}
+	return emptiedAs(m, scan.Empty)
 }
 
 // fromStopped discovers the cluster of a stopped member through one of its initial peers. If none of them runs,
@@ -151,7 +155,7 @@ func (s *Survey) addStopped(ctx context.Context, m *surveyed, known surveyed, na
 	for _, login := range lists.AppendNew(slices.Clone(named), loginsOf(ctx, *known.found, *m)...) {
 		fitting := s.definitionsOf(ctx, m.Member, s.findStopped(ctx, login, like))
 		if len(fitting) == 0 {
-			fitting = s.definitionsOf(ctx, m.Member, s.findDefined(ctx, login))
+			fitting = s.findDefined(ctx, login, m.Member)
 		}
 		if len(fitting) != 1 {
 			continue

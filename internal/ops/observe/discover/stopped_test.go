@@ -7,6 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"theseus/internal/ops/host/launch"
+	"theseus/internal/ops/observe/hostscan"
 )
 
 func TestStoppedMemberIsReachedLikeARunningOne(t *testing.T) {
@@ -29,5 +30,20 @@ func TestComputedNameDoesNotReplaceTheStoredOne(t *testing.T) {
 	}
 	if got := named("a").tidied(named(launch.Unknown)); !got.has("a") {
 		t.Errorf("got %v", got.members)
+	}
+}
+
+func TestMemberWithoutDataIsFoundByItsScript(t *testing.T) {
+	m := &pb.Member{Name: "m1", PeerURLs: []string{"http://127.0.0.1:12380"}}
+	for args, want := range map[string]bool{
+		"--name m1 --initial-advertise-peer-urls http://127.0.0.1:12380": true,
+		"--name m1 --initial-advertise-peer-urls http://10.0.0.1:12380":  false,
+		"--name m2 --initial-advertise-peer-urls http://127.0.0.1:12380": false,
+	} {
+		scan := hostScan{empty: []hostscan.Found{{Args: strings.Fields(args)}}}
+		x := &search{discovery: &discovery{Survey: &Survey{}}}
+		if got := x.fitting(scan, m, roster{members: []*pb.Member{m}}) != nil; got != want {
+			t.Errorf("%s: found is %t", args, got)
+		}
 	}
 }

@@ -157,8 +157,9 @@ func (s *Survey) Incomplete() error {
 	}
 	if len(lost) > 0 {
 		lines = append(lines,
-			"next:    start a member that is down. If it runs, fix the login, or name its host in the command as USER@HOST.",
-			"         If one is gone for good, repair the cluster first; see docs/operate/membership.md")
+			"next:    fix the login, name its host in the command as USER@HOST, or describe it in an inventory.",
+			"         If its data or its host is lost, leave it down: without its data, it could outvote the last writes.",
+			"         Replace it once the others serve; see docs/operate/membership.md")
 	}
 	return errors.New(strings.Join(lists.Map(lines, human.Plain), "\n"))
 }

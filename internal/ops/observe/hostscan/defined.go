@@ -28,6 +28,8 @@ var candidatesScript string
 type Scan struct {
 	// Members has one entry for each process, and one without a PID for each further definition.
 	Members []Found
+	// Empty has the start scripts whose data is missing. One may be an example, so only a member list makes it a member.
+	Empty []Found
 	// Unread says why definitions that mention etcd could not be read.
 	Unread []error
 }

@@ -44,7 +44,7 @@ func scriptPlaces() []string {
 	return places
 }
 
-// WithScripted adds to a scan of this machine the members that have data and a start script, but no process. The
+// WithScripted adds to a scan of this machine the members that have a start script, but no process. The
 // results have no PID and no pid file.
 func WithScripted(ctx context.Context, s Scan) Scan {
 	return withScriptedIn(ctx, s, scriptPlaces())
@@ -72,6 +72,10 @@ func withScriptedIn(ctx context.Context, s Scan, places []string) Scan {
 		refused := mayFollow(first.script, os.Geteuid(), os.Getenv("SUDO_UID"))
 		switch {
 		case slices.ContainsFunc(s.Members, func(m Found) bool { return dataOf(ctx, m) == data }):
+		case dataOwner(data) < 0:
+			if refused == nil && !differs {
+				s.Empty = append(s.Empty, first)
+			}
 		case refused != nil:
 			s.Unread = append(s.Unread, refused)
 		case differs:
@@ -93,8 +97,7 @@ func dataOf(ctx context.Context, m Found) string {
 	return filepath.Clean(launch.From(m.files.dir)(data))
 }
 
-// readScripted describes the member that a script starts, if all of that can be told without running it, and the
-// member has run before.
+// readScripted describes the member that a script starts, if all of that can be told without running it.
 func readScripted(ctx context.Context, h *executor.Host, script string) (Found, bool) {
 	if !filepath.IsAbs(script) {
 		return Found{}, false
@@ -125,15 +128,25 @@ func readScripted(ctx context.Context, h *executor.Host, script string) (Found, 
 	return m, startsMember(m) && speaksFor(script, dataOf(ctx, m))
 }
 
-// speaksFor reports whether a data directory has data, and a script may decide what runs on it. The member runs as the
-// owner of the data, so another user's script would give that user more rights.
+// dataOwner returns the user who owns the data in a directory, or -1 if it has none.
+func dataOwner(dataDir string) int {
+	data, err := os.Stat(filepath.Join(dataDir, "member"))
+	if err != nil {
+		return -1
+	}
+	return profile.OwnerOf(data).UID
+}
+
+// speaksFor reports whether a script may decide what runs on a data directory. The member runs as the owner of the
+// data, so another user's script would give that user more rights.
 func speaksFor(script, dataDir string) bool {
 	file, err := os.Lstat(script)
 	if err != nil || file.Mode().Perm()&0o002 != 0 {
 		return false
 	}
-	data, err := os.Stat(filepath.Join(dataDir, "member"))
-	return err == nil && slices.Contains([]int{0, os.Geteuid(), profile.OwnerOf(data).UID}, profile.OwnerOf(file).UID)
+	owner, data := profile.OwnerOf(file).UID, dataOwner(dataDir)
+	operators := data < 0 && strconv.Itoa(owner) == os.Getenv("SUDO_UID")
+	return operators || slices.Contains([]int{0, os.Geteuid(), data}, owner)
 }
 
 // mayFollow refuses to let root follow the script of a user other than the operator. The owner of the data is read

@@ -16,13 +16,14 @@ func TestWithScripted(t *testing.T) {
 		scripts map[string]string
 		mode    os.FileMode
 		found   bool
+		empty   bool
 		unread  string
 	}{
 		{name: "a script", scripts: map[string]string{"start.sh": start}, found: true},
 		{name: "a copy", scripts: map[string]string{"start.sh": start, "again.sh": start}, found: true},
 		{name: "two that differ", unread: "in different ways",
 			scripts: map[string]string{"start.sh": start, "new.sh": strings.Replace(start, "DIR/", "DIR/new/", 1)}},
-		{name: "no data", scripts: map[string]string{"start.sh": strings.Replace(start, "dir data", "dir other", 1)}},
+		{name: "no data", empty: true, scripts: map[string]string{"start.sh": strings.Replace(start, "dir data", "dir other", 1)}},
 		{name: "a computed flag", scripts: map[string]string{"start.sh": strings.Replace(start, "m1", "$(hostname)", 1)}},
 		{name: "a backup", scripts: map[string]string{"save.sh": "#!/bin/sh\netcdctl snapshot save data\n"}},
 		{name: "anyone can write it", scripts: map[string]string{"start.sh": start}, mode: 0o022},
@@ -38,7 +39,7 @@ func TestWithScripted(t *testing.T) {
 				t.Fatal(errs)
 			}
 			s := withScriptedIn(t.Context(), Scan{}, []string{dir})
-			if (len(s.Members) == 1) != c.found || (len(s.Unread) > 0) != (c.unread != "") ||
+			if (len(s.Members) == 1) != c.found || (len(s.Empty) == 1) != c.empty || (len(s.Unread) > 0) != (c.unread != "") ||
 				c.unread != "" && !strings.Contains(s.Unread[0].Error(), c.unread) {
 				t.Fatalf("got %+v", s)
 			}
