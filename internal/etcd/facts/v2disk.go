@@ -19,10 +19,16 @@ type V2Disk struct {
 	Promoted bool `json:"promoted,omitempty"`
 }
 
+// ExitsOnAnyV2Entry reports whether an etcd release exits even on the v2 entries with which 3.5 and older announce a
+// member and set the cluster version. From 3.7.4 on, etcd drops those.
+func ExitsOnAnyV2Entry(etcd version.Version) bool {
+	return etcd.AtLeast(version.V3_7) && etcd.Less(version.V(3, 7, 4))
+}
+
 // NeedsSnapshot reports whether the member must take a Raft snapshot before an etcd release can read its files.
 func (d V2Disk) NeedsSnapshot(etcd version.Version) bool {
 	if etcd.AtLeast(version.V3_7) {
-		return d.Entries
+		return d.Requests || (d.Entries && ExitsOnAnyV2Entry(etcd))
 	}
 	removed := d.InSnapshot && d.Keys == 0 && !d.Users
 	return etcd.AtLeast(version.V3_6) && (d.Requests || removed || d.Promoted)

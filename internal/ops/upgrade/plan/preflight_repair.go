@@ -12,6 +12,7 @@ import (
 	"theseus/internal/base/lists"
 	"theseus/internal/etcd/facts"
 	"theseus/internal/etcd/version"
+	"theseus/internal/ops/judge/election"
 	"theseus/internal/ops/judge/finding"
 )
 
@@ -160,6 +161,30 @@ func (r *remarks) leftOut(p repair) (names []string) {
 		r.add(finding.NoQuorum, "", fmt.Sprintf("%d of %d voters can be started; quorum needs %d", p.voters(usable), p.size(), p.quorum()), "")
 	}
 	return names
+}
+
+// keepsWrites reports whether the members can start in an order that loses no write. A rebuild chooses its own source.
+func (r *remarks) keepsWrites(p repair) bool {
+	risk := startRisk(p.Members, p.without)
+	if risk == nil || p.rebuilds {
+		return true
+	}
+	r.advise(finding.RestartUnsafe, finding.Block, "", risk.Why, risk.Next(advice.Inventory))
+	return false
+}
+
+// startRisk says how writes could be lost if all members stop, and all but some start again. It may be nil.
+func startRisk(members []facts.Member, without []string) *election.Risk {
+	var field []election.Member
+	var starts []string
+	for _, m := range members {
+		field = append(field, election.Member{Name: m.Name, Log: offline(m).Log})
+		if !slices.Contains(without, m.Name) {
+			starts = append(starts, m.Name)
+		}
+	}
+	_, risk := election.Of(field).Order(starts)
+	return risk
 }
 
 func recoverAdvice() advice.Next {

@@ -40,7 +40,7 @@ func (r *remarks) repair(f Facts) repair {
 	if !r.knownDown(p) || !r.oneCluster(p) {
 		return p
 	}
-	if p.without = r.leftOut(p); Blocked(r.all) || !r.targetKnown(f) || !r.dataKnown(p) {
+	if p.without = r.leftOut(p); Blocked(r.all) || !r.targetKnown(f) || !r.dataKnown(p) || !r.keepsWrites(p) {
 		return p
 	}
 	for _, m := range f.Members {
@@ -97,7 +97,7 @@ func (f Facts) comebacks(m facts.Member, data version.Version) (all []Target) {
 // the data must accept what any of them has.
 func (p repair) suits(t Target, m facts.Member) bool {
 	if t.Version.SameMinor(p.data) {
-		return opens(t, m)
+		return opens(t, m) && t.Version.AtLeast(entriesNeed(p.Members))
 	}
 	if !t.Theseus && !t.Version.SameMinor(NextMinor(p.c.version)) {
 		return false
@@ -180,7 +180,7 @@ func (m *maker) restart(p repair) {
 	m.stopAll(p.changed(), p.program)
 	m.add(Step{Kind: CopyAside, Why: "copy each member's data and WAL on its host, before another program opens them"})
 	m.swapAll(p.changed(), p.program)
-	start := Step{Kind: StartAll, Why: "start every member on its existing data"}
+	start := Step{Kind: StartAll, Why: "start the members on their existing data, the newest log first"}
 	to, rises := p.rise()
 	if rises {
 		start.Point = m.rise(leg{target: p.newest()}, to)

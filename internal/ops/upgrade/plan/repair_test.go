@@ -3,6 +3,7 @@ package plan
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"theseus/internal/etcd/facts"
@@ -34,6 +35,9 @@ func offlineOption(m *facts.Member, t Target, key, value string) bool {
 		m.Offline.Cluster, m.Offline.DataErr = version.Version{}, "permission denied"
 	case "entries":
 		m.Offline.Entries = v
+	case "log": // the index at which it ends, in a cluster of three
+		index, _ := strconv.ParseUint(value, 10, 64)
+		m.Offline.Log = facts.RaftLog{ID: uint64(m.Name[1] - '0'), Voters: []uint64{1, 2, 3}, Last: facts.Position{Term: 2, Index: index}}
 	case "storage":
 		m.Offline.Storage = v
 	case "downgrade":

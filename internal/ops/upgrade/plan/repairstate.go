@@ -58,6 +58,11 @@ func dataVersion(m facts.Member) version.Version {
 	return slices.MaxFunc([]version.Version{m.Cluster, m.Storage, o.Cluster, o.Storage, o.Entries}, version.Version.Compare).Trunc()
 }
 
+// entriesNeed returns the oldest etcd that applies the entries of every log, if that is above the cluster version.
+func entriesNeed(members []facts.Member) version.Version {
+	return slices.MaxFunc(lists.Map(members, func(m facts.Member) version.Version { return offline(m).Entries }), version.Version.Compare)
+}
+
 // storedVersion returns the highest cluster version in the members' data. It is below [newestData] if a member has
 // skipped a minor version, or a downgrade has begun.
 func storedVersion(members []facts.Member) version.Version {

@@ -19,27 +19,29 @@ func examined(m facts.Member) bool {
 	return m.Err != "" && m.Offline != nil && m.Offline.DataErr == "" && m.Offline.Damage == ""
 }
 
-// joinVersion returns the oldest minor version of etcd that can follow the log of a serving cluster. etcd 3.6 and
+// joinVersion returns the oldest etcd that can follow the log of a serving cluster. etcd 3.6 and
 // later announce themselves with an entry on which 3.4 and older exit.
 func joinVersion(members []facts.Member) version.Version {
 	v := clusterVersion(members)
-	announced := func(m facts.Member) bool {
-		return (m.RunsEtcd() && m.Server.AtLeast(version.V3_6)) || !offline(m).Entries.IsZero()
-	}
-	if version.Min.Less(v) && v.Less(version.V3_5) && slices.ContainsFunc(members, announced) {
+	announced := func(m facts.Member) bool { return m.RunsEtcd() && m.Server.AtLeast(version.V3_6) }
+	switch {
+	case !version.Min.Less(v) || v.AtLeast(version.V3_5):
+	case slices.ContainsFunc(members, announced):
 		return version.V3_5
+	case v.Less(entriesNeed(members)):
+		return entriesNeed(members)
 	}
 	return v
 }
 
 // firstStep returns the first minor version on the way up.
 func firstStep(members []facts.Member) version.Version {
-	return slices.MaxFunc([]version.Version{NextMinor(clusterVersion(members)), joinVersion(members)}, version.Version.Compare)
+	return slices.MaxFunc([]version.Version{NextMinor(clusterVersion(members)), joinVersion(members)}, version.Version.Compare).Trunc()
 }
 
 // returnVersion returns the minor version on which a member that is down can join without moving the cluster.
 func returnVersion(members []facts.Member, m facts.Member) version.Version {
-	return slices.MaxFunc([]version.Version{joinVersion(members), dataVersion(m)}, version.Version.Compare)
+	return slices.MaxFunc([]version.Version{joinVersion(members), dataVersion(m)}, version.Version.Compare).Trunc()
 }
 
 // revivals returns a leg for each member that is down, and that the route's first leg cannot bring back. They come
@@ -96,9 +98,8 @@ func (m *maker) revive() {
 }
 
 // clashes reports whether a member that runs one release of etcd exits when the other, older one starts beside it.
-// etcd 3.7 exits on the v2 entry with which 3.5 and older announce themselves.
 func clashes(running, starting version.Version) bool {
-	return running.AtLeast(version.V3_7) && starting.Less(version.V3_6)
+	return facts.ExitsOnAnyV2Entry(running) && starting.Less(version.V3_6)
 }
 
 // tooFarAhead returns the members that would exit if another started on a release of the cluster's version.

@@ -75,7 +75,7 @@ func (r *remarks) v2Entries(f Facts, l leg, m facts.Member) {
 		r.add(finding.V2Unreadable, m.Name, "its Raft log cannot be searched for v2 data: "+m.V2Disk.Err, "correct that error")
 		return
 	}
-	comes := f.removesV2() || to.AtLeast(version.V3_7) && m.Server.Less(version.V3_6)
+	comes := f.removesV2() || facts.ExitsOnAnyV2Entry(to) && m.Server.Less(version.V3_6)
 	if !comes && !m.V2Disk.NeedsSnapshot(to) {
 		return
 	}
