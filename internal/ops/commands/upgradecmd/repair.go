@@ -179,6 +179,9 @@ func foundOn(m facts.Member) string {
 	if o.Damage != "" || o.Cluster.IsZero() {
 		data = "no usable data"
 	}
+	if o.Damage == "" && o.Cluster.IsZero() && o.Log.Known() {
+		data = "started empty, and has never served"
+	}
 	state := "stopped"
 	switch {
 	case o.ProgramErr != "":
@@ -224,8 +227,9 @@ func outageOutline(p proposal) []string {
 func startedText(steps []plan.Step) string {
 	var programs []string
 	members := map[string][]string{}
+	start := lists.First(steps, func(s plan.Step) bool { return s.Kind == plan.StartAll })
 	for _, s := range steps {
-		if s.Kind == plan.Swap {
+		if s.Kind == plan.Swap && !slices.Contains(start.Without, s.Member) {
 			programs = lists.AppendNew(programs, s.Target.String())
 			members[s.Target.String()] = append(members[s.Target.String()], s.Member)
 		}

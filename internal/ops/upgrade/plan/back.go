@@ -88,7 +88,7 @@ func makeBack(f Facts) (Plan, []Remark) {
 	p := Plan{Format: 1, Cluster: f.Cluster, From: f.from(), Steps: []Step{}, Returns: map[string]int{}}
 	b := newReturner(f, &p)
 	switch down := b.repairs(); {
-	case f.ViaSnapshot, down && b.needsRebuild() && b.barsRebuild() == "":
+	case f.ViaSnapshot, down && b.needsRebuild() && b.barsRebuild() == "" && !slices.ContainsFunc(f.Members, b.apart):
 		b.rebuildBack()
 	case down && !b.needsRebuild():
 		b.restartAll()
@@ -158,22 +158,33 @@ func (b *returner) position() (at Position, oldest string) {
 	return at, oldest
 }
 
-// repairs reports whether the cluster is down, and all its members can be stopped and started together.
+// repairs reports whether the cluster is down, and a quorum of its members can be stopped and started together.
 func (b *returner) repairs() bool {
-	unfit := func(x facts.Member) bool {
-		h, o := b.Members[x.Name], x.Offline
-		// A learner of etcd before 3.6 counts as broken, because it never passes a health check.
-		learner := slices.ContainsFunc(storedMembers(b.f.Members), func(p facts.Peer) bool { return p.Name == x.Name && p.Learner })
-		return h.ByHand || (h.Broken && (h.WasDown || !learner)) || o == nil || o.DataErr != "" || o.Damage != ""
-	}
 	down := KnownDown(b.f.Members) || (b.Leaderless && NeedsRepair(b.f.Members))
-	return down && !b.Partial && len(b.away()) > 0 && !slices.ContainsFunc(b.f.Members, unfit)
+	p := storedCluster(b.f.Members)
+	return down && !b.Partial && len(b.away()) > 0 && p.voters(b.startsWithAll) >= p.quorum()
+}
+
+// apart reports whether a member takes no part in an outage. It goes back by itself once the others serve.
+func (b *returner) apart(x facts.Member) bool {
+	h := b.Members[x.Name]
+	// A learner of etcd before 3.6 counts as broken, because it never passes a health check.
+	learner := slices.ContainsFunc(storedMembers(b.f.Members), func(p facts.Peer) bool { return p.Name == x.Name && p.Learner })
+	return h.ByHand || (h.Broken && (h.WasDown || !learner)) || x.Offline == nil || x.Offline.DataErr != ""
+}
+
+// startsWithAll reports whether an outage starts a member on the data that it has.
+func (b *returner) startsWithAll(x facts.Member) bool { return !b.apart(x) && x.Offline.Damage == "" }
+
+// storedCluster returns the members with the member list in their data, to count the voters.
+func storedCluster(members []facts.Member) (p repair) {
+	p.Members, p.c.List = lists.Map(members, identified), storedMembers(members)
+	return p
 }
 
 // KnownDown reports whether the hosts show so many voters to be down that the rest are no quorum.
 func KnownDown(members []facts.Member) bool {
-	var p repair
-	p.Members, p.c.List = lists.Map(members, identified), storedMembers(members)
+	p := storedCluster(members)
 	return NeedsRepair(members) && p.size()-p.voters(dead) < p.quorum()
 }
 

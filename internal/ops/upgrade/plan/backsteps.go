@@ -3,6 +3,7 @@ package plan
 import (
 	"slices"
 
+	"theseus/internal/base/advice"
 	"theseus/internal/base/lists"
 	"theseus/internal/etcd/facts"
 	"theseus/internal/etcd/setting"
@@ -179,11 +180,17 @@ func (b *returner) rebuildBack() {
 	b.RemovedV2, b.Lowered = false, false // the rebuilt data has the keys, and the version of the programs
 }
 
-// restartAll writes the rollback of a cluster that is down, and whose data the earlier programs can open.
+// restartAll writes the rollback of a cluster that is down, and whose data the earlier programs can open. A member
+// without usable data gets its program back, and stays down.
 func (b *returner) restartAll() {
 	p := repair{Facts: b.f, programs: map[string]Target{}}
 	p.c.version = version.Current // a rollback awaits no rise here
-	p.Members = b.away()
+	p.Members = slices.DeleteFunc(b.away(), b.apart)
+	p.without = lists.Map(slices.DeleteFunc(slices.Clone(b.f.Members), b.startsWithAll), func(x facts.Member) string { return x.Name })
+	if risk := startRisk(b.f.Members, p.without); risk != nil {
+		b.r.advise(finding.RestartUnsafe, finding.Block, "", risk.Why, risk.Next(advice.Inventory))
+		return
+	}
 	for _, x := range p.Members {
 		p.programs[x.Name] = b.target(x)
 	}
@@ -191,6 +198,9 @@ func (b *returner) restartAll() {
 	b.reverseSwaps()
 	if b.Unpinned {
 		b.step(Hold, b.raised, "pin the cluster version again, as it was before the run")
+	}
+	for _, x := range b.away() {
+		b.goBack(x, 0)
 	}
 }
 

@@ -12,12 +12,13 @@ import (
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/run/health"
+	"theseus/internal/ops/run/startgate"
 )
 
 // A cluster has no quorum only after it has had time for an election: electionRounds of its election
 // timeout, and at least minElection.
 const (
-	minElection    = 15 * time.Second
+	minElection    = startgate.ElectionTime
 	electionRounds = 5
 )
 
@@ -26,11 +27,16 @@ func (f *fleet) quorumLost(ctx context.Context, views []view) bool {
 	if _, led := facts.Leader(views); led {
 		return false
 	}
+	return safety.NoQuorum(views, f.downAmong(ctx, views))
+}
+
+// downAmong returns the members that do not answer, and whose hosts say that they do not run.
+func (f *fleet) downAmong(ctx context.Context, views []view) map[string]bool {
 	down := map[string]bool{}
 	for _, v := range views {
 		down[v.Name] = v.Err != "" && f.isDown(ctx, v.Name)
 	}
-	return safety.NoQuorum(views, down)
+	return down
 }
 
 // inspect asks a member's host.

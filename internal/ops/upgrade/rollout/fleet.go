@@ -26,6 +26,9 @@ type fleet struct {
 
 	idle     map[string]*stopwatch // how long a member has been out of the quorum, since the last start
 	noQuorum bool                  // the last member that went back found no quorum
+
+	ending    <-chan struct{} // is closed once the command is asked to end
+	allGoBack bool            // the command is a rollback of every member
 }
 
 // byHand returns the executor of a member that only the operator can restart, and nil for any other.

@@ -16,6 +16,7 @@ import (
 	"theseus/internal/ops/run/health"
 	"theseus/internal/ops/run/journal"
 	"theseus/internal/ops/run/runner"
+	"theseus/internal/ops/run/startgate"
 	"theseus/internal/ops/upgrade/plan"
 	"theseus/internal/ops/upgrade/viasnapshot"
 )
@@ -36,6 +37,7 @@ type outage struct {
 
 	rules     func(context.Context) safety.Judge // has not observed the members
 	judge     func(context.Context) safety.Judge
+	gate      func(logs []string) *startgate.Gate
 	startable func([]plan.Step) []runner.Precondition
 	removedV2 func() (*v2tree.Tree, error)
 	serving   func(context.Context, []view) // is called as soon as the members serve

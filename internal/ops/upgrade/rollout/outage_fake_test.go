@@ -22,6 +22,7 @@ type dataHost struct {
 	locked  bool   // another process has its data open
 	copied  string // the fingerprint of the copy
 	free    int64
+	last    uint64 // the index at which its log ends, until it has a leader
 }
 
 func (x *dataHost) Definition(context.Context) (executor.Definition, error) {
@@ -59,7 +60,10 @@ func (x *dataHost) Start(context.Context) error {
 	x.m.starts++
 	x.m.running = !b.crashes && x.m.program != x.m.rejects && !b.version.Trunc().Less(x.f.cluster)
 	x.looping = !x.m.running
-	x.f.settle()
+	led := x.f.leader != 0
+	if x.f.settle(); x.last > 0 {
+		x.f.at(fmt.Sprintf("started %s, leader %t", x.m.name, led))
+	}
 	return nil
 }
 
@@ -127,7 +131,22 @@ func (d fakeDir) Describe(context.Context) (facts.Offline, facts.V2Disk, error) 
 	for _, m := range d.x.f.members {
 		o.Peers = append(o.Peers, facts.Peer{ID: m.id, Name: m.name, Peers: []string{"http://" + m.name + ":2380"}})
 	}
+	if d.x.last > 0 {
+		o.Log = d.x.f.logOf(d.x.m, d.x.last)
+	}
 	return o, facts.V2Disk{}, nil
+}
+
+// logOf returns the log of a member that ends at an index until the member has a leader.
+func (f *fakeCluster) logOf(m *fakeMember, last uint64) facts.RaftLog {
+	log := facts.RaftLog{ID: m.id, ClusterID: 9, Last: facts.Position{Term: 2, Index: last}}
+	if m.running && f.leader != 0 {
+		log.Last.Term++
+	}
+	for _, voter := range f.members {
+		log.Voters = append(log.Voters, voter.id)
+	}
+	return log
 }
 
 // repairRun is a run on a fake cluster with data.

@@ -180,6 +180,19 @@ func TestRepair_withoutAMember(t *testing.T) {
 	})
 }
 
+// m1 was emptied and m3 is behind, so together they would outvote m2.
+func TestRepair_startsTheNewestLogWithABareQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := deadCluster(t)
+		x.hosts["m1"].last, x.hosts["m2"].last, x.hosts["m3"].last = 3, 40, 20
+		var starts []string
+		x.f.hook = func(what string) { starts = append(starts, what) }
+		if _, err := Run(t.Context(), x.options()); err != nil || starts[len(starts)-1] != "started m1, leader true" {
+			t.Errorf("%q: %v\n%s", starts, err, &x.out)
+		}
+	})
+}
+
 func TestRepair_refusesOneMember(t *testing.T) {
 	_, err := StepsFor(plan.Plan{Steps: []plan.Step{{Kind: plan.StopAll}, {Kind: plan.Swap, Member: "m1"}}}, "m1")
 	_ = mustStop(t, err, "without --member")

@@ -46,12 +46,15 @@ type outages struct {
 func (r *outages) outageOf() outage { return r.newOutage(r.ledger.walking()) }
 
 func (r *outages) newOutage(route []plan.Step) outage {
+	if end := slices.Index(ids(route), stepOf(route, plan.VerifyData).ID); end >= 0 {
+		route = route[:end+1] // later steps may take a member back by itself
+	}
 	stops := func(name string) bool { return Swaps(route, name) || !staysDown(route, name) }
 	return outage{
 		log: outageLog{route: route, names: lists.Filter(r.fleet.names, stops), removed: r.ledger.removed,
 			journal: r.ledger.j, progress: r.ledger.p},
 		hosts: r.fleet.hosts(), check: r.check, wire: r.fleet.w, show: r.show, dependents: r.promise.dependents,
-		rules: r.fleet.rules, judge: r.fleet.judge, startable: r.guard.allStartable,
+		rules: r.fleet.rules, judge: r.fleet.judge, gate: r.fleet.startGate, startable: r.guard.allStartable,
 		removedV2: r.v2.removedV2,
 		serving: func(ctx context.Context, views []view) {
 			r.promise.enforceAuth(ctx, views) // the end of the command tries again, and reports

@@ -176,11 +176,11 @@ func (o outage) startAll(ctx context.Context) (string, error) {
 	return strings.Join(members, ", ") + " started", err
 }
 
-// startEach starts members together, because a supervisor may wait until its member has a quorum.
+// startEach starts members, together unless that could lose a write.
 func (o outage) startEach(ctx context.Context, members []string) error {
 	clear(o.check.Compared)
 	rules, unchecked := o.rules(ctx), !o.log.rebuilds() || o.log.resumed() // a cluster that served is not kept waiting twice
-	return dataswap.Each(members, func(name string) error {
+	start := func(name string) error {
 		if unchecked {
 			if err := mayStart(ctx, rules, o.hosts, name); err != nil {
 				return err
@@ -191,7 +191,8 @@ func (o outage) startEach(ctx context.Context, members []string) error {
 		}
 		_, err := o.quiet().Start(ctx, name)
 		return o.withLog(name, err)
-	})
+	}
+	return o.gate(o.logsThatCount(members)).Start(ctx, members, func(group []string) error { return dataswap.Each(group, start) })
 }
 
 // resumed reports whether an earlier command has stopped the members.

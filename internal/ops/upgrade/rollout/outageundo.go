@@ -77,7 +77,7 @@ func (o outageUndo) settle(ctx context.Context, cause error) (outageEnd, string)
 func (o outageUndo) keep(ctx context.Context) (outageEnd, string) {
 	_ = saveNote(o.log, recordAbandoned, "") // without it, the next command finds the same
 	if !o.log.rebuilds() {
-		if !o.log.attempted(plan.StartAll) {
+		if !o.log.progress.Done[stepOf(o.log.route, plan.StartAll).ID] {
 			_, _ = o.outage.startAll(ctx) // the report shows which members run
 		}
 		return asPlanned, "nothing: the members have had a quorum with their new programs, which they keep"
@@ -150,15 +150,15 @@ func (o outageUndo) putBack(ctx context.Context, failed map[string]error) error 
 	}
 	ran := lists.Filter(o.log.ranBefore(), func(m runningMember) bool { return failed[m.Name] == nil })
 	healthy := memberNames(lists.Filter(ran, func(m runningMember) bool { return m.Healthy }))
-	err := dataswap.Each(o.log.names, func(name string) error {
-		if !slices.Contains(memberNames(ran), name) {
-			return failed[name]
-		}
+	start := func(name string) error {
 		if _, err := o.outage.quiet().Start(ctx, name); slices.Contains(healthy, name) {
 			return err
 		}
 		return nil // it was broken before
-	})
+	}
+	gate := o.outage.restartGate(memberNames(ran), len(healthy) > 0)
+	err := errors.Join(dataswap.Each(o.log.names, func(name string) error { return failed[name] }),
+		gate.Start(ctx, memberNames(ran), func(group []string) error { return dataswap.Each(group, start) }))
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"theseus/internal/base/advice"
 	"theseus/internal/base/lists"
 	"theseus/internal/base/wait"
 	"theseus/internal/etcd/facts"
@@ -64,6 +65,9 @@ func (r *backPlanner) findWay(ctx context.Context, views []view) way {
 			r.req.via = via
 			back, obstacle = r.planWith(ctx, f)
 		}
+	}
+	if obstacle.Code == finding.RestartUnsafe.String() {
+		obstacle.Why += "; make that member able to start, or run " + advice.ClusterCommand(r.req.file, "recover").String()
 	}
 	if obstacle.Why != "" {
 		return way{refuse: obstacle.Why + ". Nothing was changed"}

@@ -143,6 +143,11 @@ func (b putBack) next(ctx context.Context, tries map[string]int) (returnee, bool
 	if len(all) == 0 {
 		return returnee{}, false
 	}
+	silent := lists.Filter(all, func(m returnee) bool { return m.silent })
+	outvoting := b.outvoting(ctx, views, lists.Map(silent, func(m returnee) string { return m.swap.Member }))
+	if harmless := lists.Filter(all, func(m returnee) bool { return !slices.Contains(outvoting, m.swap.Member) }); len(harmless) > 0 {
+		all = harmless
+	}
 	return nextBack(all), true
 }
 
@@ -168,7 +173,7 @@ func (b putBack) opens(ctx context.Context, swap plan.Step) error {
 	if held || !highest.Less(swap.Target.Version.Trunc()) || b.untouched(ctx, swap) {
 		return nil
 	}
-	logged, unread := loggedVersion(ctx, b.hosts, lists.Filter(b.fleet.names, func(name string) bool { return !b.ledger.removed[name] }))
+	logged, unread := loggedVersion(ctx, b.hosts, b.ledger.current(b.fleet.names))
 	if highest.Less(logged) {
 		return b.risen(logged)
 	}

@@ -36,6 +36,7 @@ type restarter struct {
 	sentry  *sentry
 
 	comparisons *comparisons
+	stopped     []string // the members that this command has stopped
 }
 
 // pauseClients keeps back what clients send to a real leader, if that is asked for, since it
@@ -71,8 +72,7 @@ func (r *restarter) transferLeader(ctx context.Context, s plan.Step) (string, er
 func (r *restarter) stopMember(ctx context.Context, s plan.Step) (string, error) {
 	var next *plan.Target
 	group := groupIn(r.ledger.walking(), s.ID)
-	_, puttingBack := unfinishedPutBack(r.ledger.j.Records)
-	edits := stepOf(group, plan.Swap).Settings != nil || puttingBack // the member must stay down for that
+	edits := stepOf(group, plan.Swap).Settings != nil || r.ledger.puttingBack() // the member must stay down for that
 	if hasStep(group, plan.Start) && !edits {
 		next = stepOf(group, plan.Swap).Target
 	}
@@ -93,6 +93,9 @@ func (r *restarter) stopMember(ctx context.Context, s plan.Step) (string, error)
 		}
 		return err
 	})
+	if text != health.WasNotRunning {
+		r.stopped = append(r.stopped, s.Member)
+	}
 	if err != nil || !restarts {
 		return text, err
 	}
@@ -106,7 +109,7 @@ func (r *restarter) stopMember(ctx context.Context, s plan.Step) (string, error)
 
 func (r *restarter) start(ctx context.Context, s plan.Step) (string, error) {
 	clear(r.fleet.idle) // this member may restore the quorum
-	return r.check.Start(ctx, s.Member)
+	return r.startInTurn(ctx, s.Member)
 }
 
 // ready waits until the member is healthy, serves what it ought to, has caught up with
@@ -127,7 +130,7 @@ func (r *restarter) ready(ctx context.Context, s plan.Step) (string, error) {
 			r.sentry.watchServing(ctx, s)
 		}
 		switch {
-		case r.ledger.p.Back != nil && election.lasted(r.fleet.quorumLost(ctx, views)):
+		case r.ledger.p.Back != nil && r.waitsInVain(ctx, s.Member, views, election):
 			return errNoQuorum
 		case r.ledger.p.Back == nil && election.lasted(safety.CannotElect(views)):
 			return fmt.Errorf("the members have elected no leader for %s: they may reject each other's connections",

@@ -178,6 +178,7 @@ func Run(ctx context.Context, o RunOptions) (Summary, error) {
 // perform walks, with the canary and the table at work meanwhile, and sums up.
 func (r *run) perform(ctx context.Context, walk func(context.Context) error) (Summary, error) {
 	defer r.ledger.dropGivenUp()
+	r.fleet.ending, r.fleet.allGoBack = ctx.Done(), r.req.rollingBack && r.req.member == ""
 	if r.req.rollingBack && r.ledger.p.Back == nil && inOutage(r.ledger.steps, r.ledger.p) {
 		walk = r.outages.afterUndoneOutage(walk)
 	}

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"theseus/internal/base/lists"
 	"theseus/internal/etcd/facts"
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/host/executor"
@@ -24,12 +25,14 @@ import (
 type watchedRun struct {
 	*fakeRun
 	t      *testing.T
+	wire   wire     // nil: the fake cluster
 	events []string // the stops and starts, with the program of each start
 	at     map[string]time.Time
 	on     map[string]func() // by event; each is called once
 	boots  map[string]int
 	logs   map[string][]string
 	logged map[string]version.Version // a cluster version that only a member's log on disk has
+	last   map[string]uint64          // where the logs end, if that matters
 }
 
 // watchedHost has a boot ID, data and a log of its own.
@@ -75,7 +78,11 @@ func (d watchedData) Usage(context.Context) (hostdata.Usage, error) {
 }
 
 func (d watchedData) Describe(context.Context) (facts.Offline, facts.V2Disk, error) {
-	return facts.Offline{Cluster: cmp.Or(d.h.x.logged[d.h.m.name], d.h.f.cluster)}, facts.V2Disk{}, nil
+	o := facts.Offline{Cluster: cmp.Or(d.h.x.logged[d.h.m.name], d.h.f.cluster)}
+	if last := d.h.x.last[d.h.m.name]; last > 0 {
+		o.Log = d.h.f.logOf(d.h.m, last)
+	}
+	return o, facts.V2Disk{}, nil
 }
 
 func (d watchedData) CopyAside(context.Context, string, hostdata.Fingerprint) error {
@@ -147,7 +154,7 @@ func (x *watchedRun) restart(name string) {
 
 func (x *watchedRun) run(observe time.Duration, hook func(string)) error {
 	o := x.options()
-	o.Observe, o.hook = observe, hook
+	o.Observe, o.hook, o.wire = observe, hook, cmp.Or(x.wire, o.wire)
 	for name, host := range o.Hosts {
 		o.Hosts[name] = watchedHost{host.(*fakeHost), x}
 	}
@@ -258,6 +265,53 @@ func TestCrashPutsTheHopBack(t *testing.T) {
 			})
 		})
 	}
+}
+
+// leaderOrSilence is a cluster whose members answer nobody without a leader, as etcd does after a start.
+type leaderOrSilence struct{ *fakeCluster }
+
+func (c leaderOrSilence) Look(ctx context.Context, name string) view {
+	v := c.fakeCluster.Look(ctx, name)
+	if v.Leader == 0 {
+		return view{Name: name, Endpoint: v.Endpoint, Err: "no response"}
+	}
+	return v
+}
+
+// Both upgraded members crash while the last one is stopped.
+func TestPutBackDoesNotWaitWithoutAQuorum(t *testing.T) {
+	for _, newest := range []string{"m2", "m3"} {
+		synctest.Test(t, func(t *testing.T) {
+			x := newWatchedRun(t, 3, "/etcd-3.6", "/etcd-3.7")
+			x.wire, x.last = leaderOrSilence{x.f}, map[string]uint64{"m1": 20, "m2": 20, "m3": 20}
+			x.last[newest] = 40
+			x.on["stopped m1"] = func() { x.end("m2", "panic: boom"); x.end("m3", "panic: boom") }
+			stop := x.stopped(x.run(0, nil))
+			starts := lists.Filter(x.events, func(e string) bool { return strings.HasSuffix(e, "/etcd-3.6") })
+			if !x.f.all("/etcd-3.6") || len(starts) != 3 || !strings.Contains(starts[1], newest) {
+				t.Fatalf("%q\n%s%s", x.events, &x.out, stop.Message())
+			}
+			if down := x.at[starts[1]].Sub(x.at["stopped m1"]); down > 10*time.Second {
+				t.Errorf("the cluster was down for %s", down)
+			}
+		})
+	}
+}
+
+// The others run, but elect nobody with the member that has gone back.
+func TestInterruptEndsAWaitWithoutALeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newWatchedRun(t, 3, "/etcd-3.4", "/crashes")
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		x.on["stopped m2"] = func() { x.f.etcdVotersNeeded = 4; interrupt() }
+		o, began := x.options(), time.Now()
+		o.wire = leaderOrSilence{x.f}
+		_, err := Run(ctx, o)
+		if stop := x.stopped(err); !x.f.all("/etcd-3.4") || time.Since(began) > time.Minute {
+			t.Errorf("%q in %s\n%s", x.events, time.Since(began), stop.Message())
+		}
+	})
 }
 
 func TestCrashAfterTheVersionHasRisen(t *testing.T) {

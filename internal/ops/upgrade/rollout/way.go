@@ -73,7 +73,8 @@ func wayOf(id string, back plan.Plan, upgrade []plan.Step, legs map[string][]pla
 		if at, returns := back.Returns[s.ID]; returns {
 			left = append(left, undoneWith(upgrade, legs[s.Member][at:])...)
 		}
-		if _, end := group(back.Steps, i); s.Kind == plan.VerifyData || (!outage && end == i+1) {
+		outage = outage && s.Kind != plan.VerifyData
+		if _, end := group(back.Steps, i); !outage && end == i+1 {
 			w.undo(left...)
 			left = nil
 		}
