@@ -70,7 +70,8 @@ does not support the pin: its cluster version rises when the last member is upgr
 		Example: help.Indent("theseus upgrade apply -f prod.yaml\ntheseus upgrade apply admin@node1 --binary ./theseus"),
 		Annotations: map[string]string{
 			help.ExitCodes: `0 done, or nothing to do   1 a step failed, or interrupted   2 usage error
-3 blocked by a finding, a missing consent or another run; or done, but something was lost
+3 blocked by a finding, a missing consent or another run;
+  or done, but something was lost or a member does not serve
 ` + runExitCodes,
 		},
 	}
@@ -204,11 +205,11 @@ func (v *verb) preview(p plan.Plan, err error) error {
 	}
 	if len(p.Steps) == 0 {
 		_, err = fmt.Fprintf(v.Stdout, "%s: nothing to do\n", p.Cluster)
-		return err
+	} else {
+		v.showSteps(v.Stdout, p)
+		_, err = fmt.Fprintln(v.Stdout, "dry run: no step was run")
 	}
-	v.showSteps(v.Stdout, p)
-	_, err = fmt.Fprintln(v.Stdout, "dry run: no step was run")
-	return err
+	return cmp.Or(err, v.conclude(v.dryRunReport()))
 }
 
 // refused shows why a run does not begin.

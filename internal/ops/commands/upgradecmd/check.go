@@ -41,7 +41,7 @@ check also reports its keys and traffic, tests it with a hidden key, and compare
 members' v2 keys.`,
 		Example: help.Indent("theseus upgrade check -f prod.yaml"),
 		Annotations: map[string]string{
-			help.ExitCodes: "0 no blocking finding   1 error   2 usage error   3 a finding blocks the upgrade",
+			help.ExitCodes: "0 no blocking finding   1 error   2 usage error   3 a finding blocks the upgrade\n" + silentExitCode,
 		},
 	}
 	addVerbose(cmd, routineUsage)
@@ -71,14 +71,17 @@ func (v *verb) check(binary string, garbled *consent.Consent) error {
 			Blocks  bool          `json:"blocks"`
 			Facts   plan.Facts    `json:"facts"`
 			Remarks []plan.Remark `json:"findings"`
-		}{outcomeOfFindings(remarks), plan.Blocked(remarks), f, remarks})
+		}{v.outcomeOfFindings(remarks), plan.Blocked(remarks), f, remarks})
 	} else if err = showMembers(v.Stdout, f); err == nil {
 		err = v.showRemarks(v.Stdout, remarks)
 	}
-	if err == nil && plan.Blocked(remarks) {
+	switch {
+	case err != nil:
+		return err
+	case plan.Blocked(remarks):
 		return blockedBy(remarks, "")
 	}
-	return err
+	return v.conclude(outcome.Of(v.unanswered...)) // the findings say what was not checked
 }
 
 // canary writes one key with a lease, reads it, watches it and removes it, through the

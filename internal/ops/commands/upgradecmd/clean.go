@@ -76,6 +76,9 @@ func (v *verb) clean(takeOver bool) error {
 		c.lost = rollout.MissingPrograms(ctx, v.inv, run, nil)
 	}
 	report := c.report()
+	if v.dryRun {
+		report.Add(v.unanswered...)
+	}
 	if v.Format == "json" {
 		err = encode(v.Stdout, c.document(v.change.Result(report)))
 	} else {

@@ -190,6 +190,7 @@ func (v *verb) propose(ctx context.Context, o rollout.RunOptions, a applyFlags) 
 	if err := a.acceptStaleLaunchers(p, v.manual); err != nil {
 		return proposal{}, err
 	}
+	v.findings = new(v.outcomeOfFindings(remarks))
 	return proposal{facts: f, plan: p, remarks: remarks, compared: maps.Clone(o.Compared)}, nil
 }
 

@@ -33,7 +33,7 @@ An upgrade to etcd needs no finish.`,
 		Example: help.Indent("theseus upgrade finish -f prod.yaml"),
 		Annotations: map[string]string{
 			help.ExitCodes: `0 done, or nothing to do   1 failed, or interrupted   2 usage error
-3 refused, or not confirmed; or done, but something was lost
+3 refused, or not confirmed; or done, but something was lost or a member does not serve
 ` + runExitCodes,
 		},
 	}

@@ -15,6 +15,7 @@ import (
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/cli/runcli"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/observe/discover"
 	"theseus/internal/ops/upgrade/oldinstaller"
 	"theseus/internal/ops/upgrade/rollout"
@@ -52,6 +53,9 @@ type verb struct {
 	observe time.Duration // how long a run watches the first member on each new release
 
 	manual []oldinstaller.Trap // those that the latest plan leaves to the operator
+
+	unanswered []outcome.Gap   // about the hosts that the command line names, if the verb only reads
+	findings   *outcome.Report // of the latest plan; nil if none was made
 }
 
 // The descriptions of flags that several verbs have.

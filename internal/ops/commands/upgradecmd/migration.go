@@ -17,7 +17,6 @@ import (
 	"theseus/internal/ops/cli/help"
 	"theseus/internal/ops/cli/runcli"
 	"theseus/internal/ops/inventory"
-	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/observe/discover"
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/upgrade/plan"
@@ -35,7 +34,7 @@ type migration struct {
 
 const migrationExitCodes = `0 done, or nothing to do   1 a step failed, or interrupted   2 usage error
 3 blocked by a finding, a failed rehearsal, a missing consent or another run;
-  or done, but something was lost
+  or done, but something was lost or a member does not serve
 ` + runExitCodes
 
 // MigrationCommand returns the command "theseus migrate".
@@ -209,8 +208,7 @@ func (m *migration) prepare(ctx context.Context) (proceed bool, err error) {
 		return false, err
 	}
 	if m.dryRun {
-		m.endDryRun(p.plan)
-		return false, nil
+		return false, m.endDryRun(p.plan)
 	}
 	if err := m.confirm(ctx, p.question(m.terms().question)); err != nil {
 		return false, err
@@ -285,7 +283,7 @@ func (m *migration) draft(ctx context.Context) (p proposal, resumes bool, err er
 	flags.ask = m.consentPrompt(ctx) // only now: the plan is made again after the rehearsal
 	p, err = v.propose(ctx, o, flags)
 	p.local = v.chosenTarget
-	m.manual = v.manual
+	m.manual, m.findings = v.manual, v.findings
 	return p, false, err
 }
 
@@ -316,12 +314,14 @@ func (m *migration) confirmResume(ctx context.Context) (bool, error) {
 }
 
 // endDryRun follows the plan of a dry run.
-func (m *migration) endDryRun(p plan.Plan) {
+func (m *migration) endDryRun(p plan.Plan) error {
 	_, _ = fmt.Fprintf(m.prose(), "This was a dry run: nothing was changed, and %s was not tried on the hosts.\n",
 		m.terms().target)
+	report := m.dryRunReport()
 	if m.events {
-		m.reportWithoutRun(p, resultDryRun, outcome.Of())
+		m.reportWithoutRun(p, resultDryRun, report)
 	}
+	return m.conclude(report)
 }
 
 // confirm returns a refusal unless the operator agrees to the plan.

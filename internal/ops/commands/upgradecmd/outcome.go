@@ -26,7 +26,10 @@ import (
 )
 
 // runExitCodes are the last exit codes in the help of the commands that change the cluster.
-const runExitCodes = "4 done, but the members' data could not be compared afterwards"
+const runExitCodes = "4 the result could not be verified, or a command that only reads could not reach a named host"
+
+// silentExitCode is the last exit code in the help of the commands that only read.
+const silentExitCode = "4 a named host did not respond"
 
 // printedPlan is a plan as the commands print it, and as apply --plan reads it.
 type printedPlan struct {
@@ -50,8 +53,8 @@ func withoutSecrets(p plan.Plan) plan.Plan {
 }
 
 // outcomeOfFindings returns the report of check and plan. A warning about the cluster does not change it.
-func outcomeOfFindings(remarks []plan.Remark) outcome.Report {
-	r := outcome.Of()
+func (v *verb) outcomeOfFindings(remarks []plan.Remark) outcome.Report {
+	r := outcome.Of(v.unanswered...)
 	for _, x := range remarks {
 		why := cmp.Or(x.Member, "cluster") + ": " + x.Why
 		switch {
@@ -61,6 +64,18 @@ func outcomeOfFindings(remarks []plan.Remark) outcome.Report {
 			warnings(finding.PeersUnknown)(x): // these do not block only if the upgrade does not depend on them
 			r.NotChecked = append(r.NotChecked, why)
 		}
+	}
+	return r
+}
+
+// dryRunReport returns the report of a dry run that nothing has blocked. Only one that makes a plan compares data.
+func (v *verb) dryRunReport() outcome.Report {
+	if v.findings != nil {
+		return *v.findings
+	}
+	r := outcome.Of(v.unanswered...)
+	if len(v.inv.Members) > 1 {
+		r.NotChecked = []string{"cluster: a dry run does not compare the members' data"}
 	}
 	return r
 }
@@ -90,9 +105,9 @@ func (v *verb) conclude(r outcome.Report) error {
 // endUnchanged ends a command that has no step to run. Unless it is a dry run, that takes the check that ends a run.
 // member is the one that the command names, or "".
 func (v *verb) endUnchanged(ctx context.Context, p plan.Plan, member string) error {
-	report := outcome.Of()
+	report := v.dryRunReport()
 	if !v.dryRun {
-		report.Add(v.shortfalls(ctx, member)...)
+		report = outcome.Of(v.shortfalls(ctx, member)...)
 	}
 	switch {
 	case v.Format != "json":
@@ -129,14 +144,16 @@ func (v *verb) shortfalls(ctx context.Context, member string) []outcome.Gap {
 	return gaps
 }
 
-// reportDryRun prints the JSON of a dry run that has found the steps of p. Without events, that is only the plan.
-func (v *verb) reportDryRun(p plan.Plan) error {
-	if !v.events {
-		return json.NewEncoder(v.Stdout).Encode(printedPlan{p, v.change.Result(outcome.Of())})
+// reportDryRun ends a dry run that has found the steps of p, in JSON. Without events, that is only the plan.
+func (v *verb) reportDryRun(p plan.Plan) (err error) {
+	report := v.dryRunReport()
+	if v.events {
+		v.emitPlan(p)
+		v.reportWithoutRun(p, resultDryRun, report)
+	} else {
+		err = json.NewEncoder(v.Stdout).Encode(printedPlan{p, v.change.Result(report)})
 	}
-	v.emitPlan(p)
-	v.reportWithoutRun(p, resultDryRun, outcome.Of())
-	return nil
+	return cmp.Or(err, v.conclude(report))
 }
 
 // resultDryRun is the result in the summary of a dry run.

@@ -2,7 +2,9 @@ package upgradecmd
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -20,6 +22,7 @@ import (
 	"theseus/internal/ops/cli/connflag"
 	"theseus/internal/ops/cli/runcli"
 	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/ops/upgrade/download"
 	"theseus/internal/ops/upgrade/plan"
 )
 
@@ -31,6 +34,8 @@ type overview struct {
 	Releases []runningEtcd   `json:"releases"` // the oldest first
 	Targets  []possibleMove  `json:"targets"`
 	Checked  string          `json:"catalogueDate"`
+
+	directory string // that has the targets; empty if they are the catalogue's
 }
 
 type memberRelease struct {
@@ -49,13 +54,17 @@ type runningEtcd struct {
 
 type possibleMove struct {
 	Version   version.Version   `json:"version"`
-	Route     []version.Version `json:"route"` // the releases in between
+	Route     []version.Version `json:"route"`             // the releases in between
+	Missing   []version.Version `json:"missing,omitempty"` // those of Route that the directory of --releases lacks
 	Supported bool              `json:"supported"`
 	Command   string            `json:"command"`
 }
 
+// chooser returns the release that --to would take for a minor version, and whether its source has it.
+type chooser func(least version.Version) (_ version.Version, available bool)
+
 // newOverview compares the members with the catalogue. upgrade is the command without its target.
-func newOverview(cluster string, members []facts.Member, upgrade advice.Next) overview {
+func newOverview(cluster string, members []facts.Member, upgrade advice.Next, choose chooser) overview {
 	o := overview{
 		Report: outcome.Of(), Cluster: cluster, Releases: []runningEtcd{}, Targets: []possibleMove{},
 		Checked: releases.Checked().Format(time.DateOnly),
@@ -81,17 +90,22 @@ func newOverview(cluster string, members []facts.Member, upgrade advice.Next) ov
 	o.Releases = append(o.Releases, lists.Map(running, describeRelease)...)
 	highest = slices.MaxFunc(append(slices.Clone(running), highest), version.Version.Compare)
 	for _, minor := range releases.Minors() {
-		there := len(running) > 0 && running[0] == minor.Newest
-		if highest.IsZero() || minor.Newest.Less(highest) || minor.Newest.V2Only() || there {
+		target, available := choose(minor.Newest.Trunc())
+		there := len(running) > 0 && running[0] == target
+		if !available || highest.IsZero() || target.Less(highest) || target.V2Only() || there {
 			continue
 		}
 		move := possibleMove{
-			Version: minor.Newest, Supported: minor.Supported, Route: []version.Version{},
-			Command: upgrade.With("--to", minor.Newest.MinorString()).String(),
+			Version: target, Supported: minor.Supported, Route: []version.Version{},
+			Command: upgrade.With("--to", target.MinorString()).String(),
 		}
-		for _, hop := range plan.Hops(members, minor.Newest) {
-			on, _ := releases.MinorOf(hop)
-			move.Route = append(move.Route, on.Newest)
+		for _, least := range plan.Hops(members, target) {
+			switch hop, available := choose(least); {
+			case available:
+				move.Route = append(move.Route, hop)
+			case !plan.Optional(members, target, least):
+				move.Route, move.Missing = append(move.Route, hop), append(move.Missing, hop)
+			}
 		}
 		o.Targets = append(o.Targets, move)
 	}
@@ -132,6 +146,13 @@ func (r runningEtcd) text() string {
 	return b.String()
 }
 
+func (t possibleMove) hopText(hop version.Version) string {
+	if slices.Contains(t.Missing, hop) {
+		return hop.String() + " (missing)"
+	}
+	return hop.String()
+}
+
 func (o overview) text(now time.Time) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: %s\n\n", o.Cluster, strings.Join(lists.Map(o.Members, memberRelease.String), ", "))
@@ -144,11 +165,13 @@ func (o overview) text(now time.Time) string {
 		for _, t := range o.Targets {
 			minor, _ := releases.MinorOf(t.Version)
 			since := known(minor.Kubernetes, func(n int) string { return fmt.Sprintf("1.%d", n) })
-			route := strings.Join(lists.Map(t.Route, version.Version.String), ", ")
+			route := strings.Join(lists.Map(t.Route, t.hopText), ", ")
 			fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", t.Version, yes(t.Supported), cmp.Or(since, "-"), cmp.Or(route, "-"))
 		}
 		_ = table.Flush() // a Builder does not fail
 		fmt.Fprintf(&b, "\nnext:    %s --dry-run   # shows the plan, and what changes for your clients\n", o.Targets[len(o.Targets)-1].Command)
+	} else if o.directory != "" {
+		fmt.Fprintf(&b, "%s has no newer release.\n", o.directory)
 	} else if len(o.Releases) > 0 {
 		fmt.Fprintf(&b, "No newer release was known on %s.\n", o.Checked)
 	}
@@ -160,7 +183,7 @@ func (o overview) text(now time.Time) string {
 
 // showOverview is "theseus upgrade" without --to.
 func (m *migration) showOverview(cmd *cobra.Command) error {
-	if err := needsNoTarget(cmd); err != nil {
+	if err := cmp.Or(needsNoTarget(cmd), m.to.parseSource()); err != nil {
 		return err
 	}
 	m.Call = runcli.NewCall(cmd, m.change.Format)
@@ -183,7 +206,12 @@ func (m *migration) showOverview(cmd *cobra.Command) error {
 	if !m.unsaved {
 		upgrade = upgrade.With("-f", m.file)
 	}
-	o := newOverview(m.inv.Cluster, f.Members, upgrade)
+	if m.to.releases != "" {
+		upgrade = upgrade.With("--releases", m.to.source.String())
+	}
+	o := newOverview(m.inv.Cluster, f.Members, upgrade, m.chooserFor(ctx, f.Members))
+	o.directory = m.to.source.Dir()
+	o.Add(m.unanswered...)
 	if m.Format == "json" {
 		o.Report = m.change.Result(o.Report)
 		err = encode(m.Stdout, o)
@@ -196,12 +224,26 @@ func (m *migration) showOverview(cmd *cobra.Command) error {
 	return m.conclude(o.Report)
 }
 
+// chooserFor returns the choices that an upgrade of the members would make.
+func (m *migration) chooserFor(ctx context.Context, members []facts.Member) chooser {
+	g, source := &fetcher{migration: m, members: members}, m.to.source
+	if source.Dir() != "" {
+		_ = g.findArch(ctx) // the overview needs no host, so this machine stands in for them
+	}
+	arch := cmp.Or(g.arch, download.Arch(runtime.GOARCH))
+	return func(least version.Version) (version.Version, bool) {
+		v, err := source.Choose(g.atLeastRunning(least), arch)
+		return v, err == nil && !source.Lacks(download.Name{Version: v, Arch: arch})
+	}
+}
+
 // needsNoTarget refuses the flags of an upgrade, because a script that has lost its --to must not seem to succeed.
 func needsNoTarget(cmd *cobra.Command) (err error) {
 	reading := &cobra.Command{}
 	addSource(reading, visits)
 	cmd.Flags().Visit(func(f *pflag.Flag) {
-		if reading.Flag(f.Name) == nil && f.Name != command.FlagOutput && cmd.LocalFlags().Lookup(f.Name) != nil {
+		reads := reading.Flag(f.Name) != nil || f.Name == command.FlagOutput || f.Name == "releases"
+		if !reads && cmd.LocalFlags().Lookup(f.Name) != nil {
 			err = command.Usagef("--%s needs a target: add --to VERSION", f.Name)
 		}
 	})

@@ -36,7 +36,7 @@ to the hosts.
 'theseus upgrade apply --help' explains the version pin.`,
 		Example: help.Indent("theseus upgrade plan -f prod.yaml -o json > prod-plan.json"),
 		Annotations: map[string]string{
-			help.ExitCodes: "0 plan printed, or nothing to do   1 error   2 usage error   3 a finding blocks the upgrade",
+			help.ExitCodes: "0 plan printed, or nothing to do   1 error   2 usage error   3 a finding blocks the upgrade\n" + silentExitCode,
 		},
 	}
 	var hold holdFlags
@@ -114,15 +114,18 @@ func (v *verb) plan(hold *holdFlags, binary string, garbled *consent.Consent) er
 	remarks = v.aim(remarks)
 	p, v.manual = rollout.WithProtection(ctx, v.inv, p)
 	if v.Format == "json" {
-		err = encode(v.Stdout, printedPlan{p, outcomeOfFindings(remarks)})
+		err = encode(v.Stdout, printedPlan{p, v.outcomeOfFindings(remarks)})
 		if err == nil && len(remarks) > 0 {
 			err = rollout.ShowRemarks(v.Stderr, remarks)
 		}
 	} else {
 		err = v.showPlan(v.Stdout, p, remarks)
 	}
-	if err == nil && plan.Blocked(remarks) {
+	switch {
+	case err != nil:
+		return err
+	case plan.Blocked(remarks):
 		return blockedBy(remarks, "")
 	}
-	return err
+	return v.conclude(v.outcomeOfFindings(remarks))
 }

@@ -135,6 +135,7 @@ func (v *verb) previewRehearsal(ctx context.Context, o rehearsal.Options) error 
 	if plan.Blocked(remarks) {
 		return blockedBy(remarks, "a finding blocks the upgrade, so there is no plan to rehearse")
 	}
+	v.findings = new(v.outcomeOfFindings(remarks))
 	if len(p.Steps) == 0 {
 		return v.preview(p, nil)
 	}

@@ -48,7 +48,7 @@ theseus upgrade rollback admin@node1 --via theseus`),
 		Annotations: map[string]string{
 			help.ExitCodes: `0 done, or nothing to roll back   1 a step failed, or interrupted   2 usage error
 3 refused, for example because an old program would not start, or --via is needed;
-  or done, but something was lost
+  or done, but something was lost or a member does not serve
 ` + runExitCodes,
 		},
 	}

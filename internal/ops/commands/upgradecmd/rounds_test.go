@@ -17,18 +17,20 @@ func TestLaterRoundHidesNoGap(t *testing.T) {
 	for _, c := range []struct {
 		name          string
 		first, second outcome.Outcome // empty for a round without a run
+		ofGoal        bool
 		code          int
 	}{
-		{"checked again", outcome.Unknown, outcome.Complete, 0},
-		{"never checked", outcome.Unknown, "", 4},
-		{"something is missing", outcome.Incomplete, outcome.Complete, 3},
+		{"checked again", outcome.Unknown, outcome.Complete, false, 0},
+		{"never checked", outcome.Unknown, "", false, 4},
+		{"something is missing", outcome.Incomplete, outcome.Complete, false, 3},
+		{"a member was down, and serves again", outcome.Incomplete, outcome.Complete, true, 0},
 	} {
 		v := &verb{Call: &runcli.Call{Stdout: io.Discard}, inv: &inventory.Inventory{State: t.TempDir()}}
 		err := v.inRounds(func() error {
 			if v.repaired {
 				v.left.Outcome = c.second
 			} else {
-				v.left, v.goesOn = outcome.Of(outcome.Gap{Outcome: c.first}), true
+				v.left, v.goesOn = outcome.Of(outcome.Gap{Outcome: c.first, OfGoal: c.ofGoal}), true
 			}
 			return nil
 		})

@@ -21,7 +21,7 @@ the program and the version of the data. It names the commands that go forward a
 changes nothing, and is safe to run while an upgrade is in progress.`,
 		Example: help.Indent("theseus upgrade status -f prod.yaml\ntheseus upgrade status admin@node1"),
 		Annotations: map[string]string{
-			help.ExitCodes: "0 success   1 error   2 usage error   4 the hosts could not tell how far the upgrade is",
+			help.ExitCodes: "0 success   1 error   2 usage error\n" + silentExitCode + ", or the hosts could not tell how far the upgrade is",
 		},
 	}
 	return reading(cmd, visits, (*verb).status)
@@ -49,7 +49,7 @@ func (v *verb) status() error {
 	}
 	v.noteCleaned(&s.Status)
 	s.Next = v.usable(s.Next)
-	report := outcome.Of()
+	report := outcome.Of(v.unanswered...)
 	for _, what := range s.Unknown {
 		if s.FromHosts || s.State == "none" {
 			report.Add(outcome.Unverified(what, advice.Next{}))

@@ -24,7 +24,7 @@ func upgradeCommand() *cobra.Command {
 		Use:   "upgrade [[USER@]HOST...] [--to VERSION]",
 		Short: "upgrade or roll back a cluster, or repair a failed upgrade",
 		Long: `With only a host, shows the cluster's version, its known bugs and support, and the
-possible targets. That changes nothing.
+possible targets: with --releases DIR, those in that directory. That changes nothing.
 
 With --to, takes a cluster to that etcd release. It finds the cluster from one
 member's host, or from this machine, downloads the releases on the way and shows a plan.
@@ -127,7 +127,7 @@ var (
 )
 
 // parse checks the flags, and makes their paths absolute. It contacts nothing.
-func (r *etcdRequest) parse() (err error) {
+func (r *etcdRequest) parse() error {
 	switch {
 	case r.via != "" && r.via != plan.ViaTheseus && r.via != plan.ViaSnapshot:
 		return command.Usagef("--via %q: the paths are theseus and snapshot; leave the flag out to run only etcd", r.via)
@@ -137,6 +137,11 @@ func (r *etcdRequest) parse() (err error) {
 	if err := r.parseTarget(); err != nil {
 		return err
 	}
+	return r.parseSource()
+}
+
+// parseSource is the part of parse that needs no target.
+func (r *etcdRequest) parseSource() (err error) {
 	for _, file := range []*string{&r.releases, &r.theseus} {
 		if *file != "" && !strings.Contains(*file, "://") {
 			if *file, err = filepath.Abs(*file); err != nil {

@@ -52,6 +52,12 @@ func (s Source) String() string {
 	return s.dir
 }
 
+// Dir returns the directory, or "" for a URL.
+func (s Source) Dir() string { return s.dir }
+
+// Lacks reports whether the source is a directory without that archive. What a URL has is not known before [Source.Get].
+func (s Source) Lacks(n Name) bool { return s.base == nil && s.inDir(n) == "" }
+
 // Choose returns the newest release that has the minor version of least, and is not older. For a directory that
 // is the newest in it if it will do, and otherwise the newest known. The source may lack the result.
 func (s Source) Choose(least version.Version, arch Arch) (version.Version, error) {

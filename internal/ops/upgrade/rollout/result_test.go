@@ -8,7 +8,9 @@ import (
 
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/launch"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/run/journal"
+	"theseus/internal/storage/vfs/vfstest"
 )
 
 // A member changes after its own steps, where only the final verification can notice.
@@ -78,4 +80,23 @@ func TestUncheckedDataIsUnknown(t *testing.T) {
 		o.Hosts["m2"] = unreadableHost{m2, launch.ErrOpaque}
 		x.must(t)(Run(t.Context(), o))
 	})
+}
+
+// m3 was down before the upgrade, so its rollback does not wait for it.
+func TestRollbackIsIncompleteWithAMemberDown(t *testing.T) {
+	for _, member := range []string{"", "m3"} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFake(3, "/etcd-3.4")
+			f.member("m3").running, f.broken["m3"] = false, true
+			f.settle()
+			x := &fakeRun{f: f, disk: vfstest.NewCrash(1), plan: f.planOf(t, true, "/theseus"), only: "m3"}
+			x.mustApply(t)
+			f.member("m3").running = false
+			f.settle()
+			s, err := Rollback(t.Context(), x.options(), member)
+			if err != nil || f.member("m3").running || s.Report.Outcome != outcome.Incomplete || s.Report.Gaps[0].Next.IsZero() {
+				t.Errorf("--member %q: %+v, %v\n%s", member, s.Report, err, &x.out)
+			}
+		})
+	}
 }
