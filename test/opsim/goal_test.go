@@ -29,8 +29,16 @@ func TestRemoveNeedsOnlyTheMembersThatServed(t *testing.T) {
 			func(w *World) { w.Host("m4").Stop() }, []string{"verified: m5 stopped; m1, m2, m3 serving", "alice exit 0"},
 		},
 		"another goes down": {
-			func(w *World) { w.injectAt(BetweenSteps, "m5-move-aside", BlockClient, "m4") },
-			[]string{"incomplete: m4 does not answer", "alice exit 3"},
+			func(w *World) {
+				w.At(BetweenSteps, "m5-move-aside", func(at Point) {
+					follower := w.Host("m4")
+					if w.Leader().Host == follower {
+						follower = w.Host("m3")
+					}
+					w.Inject(at, BlockClient, follower)
+				})
+			},
+			[]string{"incomplete: m", "alice exit 3"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

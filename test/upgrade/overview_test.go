@@ -21,3 +21,18 @@ func TestOverviewWritesNothingBesideTheData(t *testing.T) {
 		t.Errorf("pid files were written: %q, %v", files, err)
 	}
 }
+
+func TestReadingIsUnknownIfANamedHostDoesNotRespond(t *testing.T) {
+	t.Parallel()
+	m := cluster.New(t, cluster.Options{Binary: cluster.Etcd(t, "3.5")}).Members[0]
+	const silent = "nobody@127.0.0.1:1"
+	for _, line := range []string{"upgrade", "upgrade check", "upgrade status", "top --once", "cluster restart --dry-run"} {
+		args := append(strings.Fields(line), "--ssh", "localhost", "--ssh", silent, "--endpoints", m.ClientURL())
+		cmd := exec.CommandContext(t.Context(), cluster.Theseus(t).Path, args...)
+		cmd.Dir = t.TempDir()
+		out, err := cmd.CombinedOutput()
+		if cmd.ProcessState.ExitCode() != 4 || !strings.Contains(string(out), "unknown: the host "+silent) {
+			t.Errorf("%s: %v:\n%s", line, err, out)
+		}
+	}
+}

@@ -83,6 +83,7 @@ theseus explain -f inventory.yaml -o json | jq -r '.findings[] | .text, .next'`)
 			return conn.SuggestNearby(err)
 		}
 		facts.Cluster.Hosts = hosts.Report(ctx, *patience, facts.Cluster.Serving())
+		facts.Cluster = facts.Cluster.WithDoubts(conn.UnansweredHosts(ctx))
 		return show(facts, format, cmd.OutOrStdout())
 	})
 	return cmd

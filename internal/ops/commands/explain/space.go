@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/cli/connflag"
 	"theseus/internal/ops/commands/top"
 	"theseus/internal/ops/judge/outcome"
@@ -85,11 +86,13 @@ func (s *spaceFlags) run(ctx context.Context, conn *connflag.Status, o Options, 
 	if err != nil {
 		return err
 	}
+	ending := outcome.Of(conn.UnansweredHosts(ctx)...)
 	if format != "text" {
-		return write(stdout, spaceReport{outcome.Of(), report})
+		err = write(stdout, spaceReport{ending, report})
+	} else {
+		_, err = io.WriteString(stdout, spacescan.Text(report, space.MaxRows)+ending.Text())
 	}
-	_, err = io.WriteString(stdout, spacescan.Text(report, space.MaxRows))
-	return err
+	return cmp.Or(err, command.Conclude(ending))
 }
 
 func (s *spaceFlags) measure(ctx context.Context, conn *connflag.Status, o Options) (space.Report, error) {

@@ -15,6 +15,7 @@ import (
 	"theseus/internal/ops/cli/help"
 	"theseus/internal/ops/commands/cluster/leftover"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/judge/outcome"
 )
 
 // Command returns the command line of theseus top.
@@ -65,7 +66,7 @@ theseus top -f inventory.yaml --once -o json | jq .verdict`),
 			t.adopted = true
 			t.reach, err = conn.Reach()
 		}
-		t.inventory = conn.Cluster.Inventory
+		t.inventory, t.unanswered = conn.Cluster.Inventory, conn.UnansweredHosts
 		return err
 	}
 	cmd.RunE = command.UntilSignal(func(ctx context.Context, _ []string) error {
@@ -91,6 +92,8 @@ type top struct {
 	format    string
 	hosts     *leftover.Scanner
 	patience  *time.Duration // for the hosts
+
+	unanswered func(context.Context) []outcome.Gap // the named hosts that do not respond
 }
 
 func (t top) run(ctx context.Context, stdin *os.File, stdout io.Writer) error {
@@ -105,7 +108,7 @@ func (t top) run(ctx context.Context, stdin *os.File, stdout io.Writer) error {
 		s := screen{command.FileOf(stdout), stdin, t.every, t.layout(stdout).tables}
 		return s.run(ctx, func(ctx context.Context) Cluster { return t.look(ctx, eye, 0) })
 	}
-	c := t.look(ctx, eye, *t.patience)
+	c := t.look(ctx, eye, *t.patience).WithDoubts(t.unanswered(ctx))
 	if err := t.show(stdout, c); err != nil || c.Healthy {
 		return err
 	}

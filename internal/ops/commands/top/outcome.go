@@ -42,10 +42,25 @@ func (c *Cluster) conclude() {
 	if !c.Healthy {
 		c.Add(outcome.Gap{Outcome: outcome.Problem, Why: c.Verdict})
 	} else if len(c.Gaps) > 0 {
-		reason, _, _ := strings.Cut(c.Gaps[0].Why, ": ")
-		c.Verdict = "unknown, because " + reason + "; serving" + strings.TrimPrefix(c.Verdict, "healthy")
+		c.doubtVerdict()
 	}
 	c.Healthy = c.Outcome == outcome.Complete
+}
+
+// doubtVerdict replaces the verdict "healthy" by the first doubt.
+func (c *Cluster) doubtVerdict() {
+	reason, _, _ := strings.Cut(c.Gaps[0].Why, ": ")
+	c.Verdict = "unknown, because " + reason + "; serving" + strings.TrimPrefix(c.Verdict, "healthy")
+	c.Healthy = false
+}
+
+// WithDoubts adds what the command could not check, besides the members.
+func (c Cluster) WithDoubts(gaps []outcome.Gap) Cluster {
+	c.Gaps = slices.Clone(c.Gaps)
+	if c.Add(gaps...); c.Healthy && len(gaps) > 0 {
+		c.doubtVerdict()
+	}
+	return c
 }
 
 // accountForHosts says which hosts were not read in full. That leaves the verdict unknown if one was too slow, or if

@@ -112,6 +112,7 @@ func withCluster(cmd *cobra.Command, p purpose, newVerb func() verb, run func(*v
 		if err := source.open(cmd, &v); err != nil {
 			return err
 		}
+		source.tryHosts(&v)
 		if v.unsaved {
 			v.sshFlags = source.words()
 		}

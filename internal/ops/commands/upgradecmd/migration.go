@@ -170,6 +170,7 @@ func (m *migration) open(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	m.source.tryHosts(&m.verb)
 	if !m.source.wrote && !m.unsaved {
 		_, _ = fmt.Fprintf(m.Stderr, "using the inventory %s\n", m.file)
 	}

@@ -68,6 +68,15 @@ func (v *verb) outcomeOfFindings(remarks []plan.Remark) outcome.Report {
 	return r
 }
 
+// tryHosts finds the named hosts that do not respond, if v only reads. The outcome of a change follows from its goal.
+func (s *source) tryHosts(v *verb) {
+	if v.dryRun || v.change == nil || s.purpose == visits {
+		ctx, stop := untilStopped()
+		defer stop()
+		v.unanswered = s.conn.Unanswered(ctx, s.logins, v.inv)
+	}
+}
+
 // dryRunReport returns the report of a dry run that nothing has blocked. Only one that makes a plan compares data.
 func (v *verb) dryRunReport() outcome.Report {
 	if v.findings != nil {

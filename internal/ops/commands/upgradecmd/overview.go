@@ -194,6 +194,7 @@ func (m *migration) showOverview(cmd *cobra.Command) error {
 	if err := m.source.open(cmd, &m.verb); err != nil {
 		return err
 	}
+	m.source.tryHosts(&m.verb)
 	f, err := m.routeFacts(ctx)
 	if err != nil {
 		return err

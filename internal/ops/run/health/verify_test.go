@@ -151,7 +151,7 @@ func TestConclude(t *testing.T) {
 			m3Down(c)
 		}, outcome.Complete, ""},
 		"one cannot be asked": {all, func(c *modelCluster) { c.down(2, facts.ForwardBroken) }, outcome.Unknown, "could not be asked"},
-		"one needs a login":   {all, func(c *modelCluster) { c.down(2, facts.LoginRequired) }, outcome.Unknown, "login"},
+		"one needs a login":   {all, func(c *modelCluster) { c.down(2, facts.LoginRequired) }, outcome.Unknown, "auth.user"},
 		"the login may not ask for a hash": {all, func(c *modelCluster) {
 			c.refuses["m3"] = rpctypes.ErrPermissionDenied
 		}, outcome.Unknown, safety.LoginAdvice.String()},

@@ -1,6 +1,8 @@
 package frame
 
 import (
+	"cmp"
+	"encoding/json"
 	"slices"
 
 	"theseus/internal/base/lists"
@@ -50,6 +52,28 @@ func (c *call) result(r outcome.Report) *outcome.Report {
 func (c *call) conclude(r outcome.Report) error {
 	c.print(r.Text())
 	return command.Conclude(r)
+}
+
+// showDryRun prints the plan of a dry run, which ends with the first plan that has steps.
+func (c *call) showDryRun(p Plan, done map[string]bool) error {
+	report := outcome.Of().WithChanged(false)
+	if c.stepsShown || !c.part.precedes() {
+		ctx, release := c.Interruptible("stopping")
+		defer release()
+		report = c.change.Result(outcome.Of(c.conn.Unanswered(ctx, c.discovery.logins, c.env.Inventory)...))
+	}
+	if c.Format != "json" {
+		c.print(p.Text(done))
+		return c.conclude(report)
+	}
+	p.Gaps = slices.Concat(p.Gaps, report.Gaps)
+	out := json.NewEncoder(c.Stdout)
+	out.SetIndent("", "  ")
+	return cmp.Or(out.Encode(struct {
+		Plan
+		Outcome outcome.Outcome `json:"outcome"`
+		Changed *bool           `json:"changed"`
+	}{p, report.Outcome, report.Changed}), c.conclude(report))
 }
 
 // nothingToDo ends a command whose plan has no steps with the check of its goal, unless another plan follows.

@@ -479,18 +479,8 @@ func (c *call) show(p Plan, done map[string]bool) error {
 	}
 	p.Warnings = lists.Map(p.Warnings, c.usable)
 	p.After = lists.Map(p.After, c.discovery.found.Aim)
-	if c.Format == "json" && c.change.DryRun {
-		report := outcome.Of().WithChanged(false)
-		if c.stepsShown || !c.part.precedes() { // a dry run ends with the first plan that has steps
-			report = c.change.Result(report)
-		}
-		out := json.NewEncoder(c.Stdout)
-		out.SetIndent("", "  ")
-		return out.Encode(struct {
-			Plan
-			Outcome outcome.Outcome `json:"outcome"`
-			Changed *bool           `json:"changed"`
-		}{p, report.Outcome, report.Changed})
+	if c.change.DryRun {
+		return c.showDryRun(p, done)
 	}
 	c.event(event{Event: "plan", Plan: &p})
 	c.print(p.Text(done))
