@@ -27,10 +27,11 @@ func spaceFor(members []facts.Member, copies int) int64 {
 }
 
 // TempDir returns the directory for a copy of these members. That is the system's temporary one, unless root has it to
-// itself and a public one will do: the copies do not run as root.
+// itself and a public one will do: the copies do not run as root. One that is too small stays, so
+// that the operator chooses the disk.
 func TempDir(members []facts.Member) string {
 	own := os.TempDir()
-	if os.Geteuid() != 0 || isOpen(own) {
+	if os.Geteuid() != 0 || isOpen(own) || roomFor(own, spaceFor(members, 1)) != nil {
 		return own
 	}
 	for _, dir := range []string{"/tmp", "/var/tmp"} {
