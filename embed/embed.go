@@ -37,7 +37,7 @@ import (
 
 // Version is the Theseus release. It is separate from the etcd version that a
 // member reports to clients and peers.
-const Version = "0.9.0"
+const Version = "0.10.0"
 
 // Member is a running member and its listeners. Create one with [Start]. Its
 // methods are safe for concurrent use.

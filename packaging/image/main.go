@@ -1,7 +1,7 @@
 // Command image builds the container image without a base image, an engine or a registry.
 // The same input gives the same bytes, and `docker load` reads the result.
 //
-//	image -out theseus.tar -tag theseus:0.9.0 -arch amd64 -time 1700000000 binary
+//	image -out theseus.tar -tag theseus:0.10.0 -arch amd64 -time 1700000000 binary
 //
 // The image holds /usr/local/bin/theseus, the links etcd, etcdctl and etcdutl, and CA
 // certificates. It has no shell. Its paths and working directory are those of etcd's image, and

@@ -127,7 +127,7 @@ spec:
                 labelSelector: {matchLabels: {app: theseus}}
       containers:
         - name: theseus
-          image: theseus:0.9.0
+          image: theseus:0.10.0
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:

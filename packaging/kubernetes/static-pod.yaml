@@ -17,7 +17,7 @@ spec:
     seccompProfile: {type: RuntimeDefault}
   containers:
     - name: etcd
-      image: theseus:0.9.0
+      image: theseus:0.10.0
       command:
         - etcd
         - --name=NODE

@@ -15,7 +15,7 @@ import (
 // commits has the commit of each release.
 var commits = map[string]string{
 	"0.1.0": "01dbe2d", "0.2.0": "1e57e85", "0.3.0": "ae46205", "0.4.0": "3495c90", "0.5.0": "ce5c933c",
-	"0.6.0": "037005b3", "0.7.0": "a8a4b0c4", "0.8.0": "b85a7406",
+	"0.6.0": "037005b3", "0.7.0": "a8a4b0c4", "0.8.0": "b85a7406", "0.9.0": "4ca3c435",
 }
 
 // OwnReleases returns the releases of Theseus.

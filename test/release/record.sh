@@ -5,14 +5,23 @@
 #
 # THESEUS is the binary of that release, ETCD a binary of etcd 3.5, and NEWER one of etcd 3.6.
 set -euo pipefail
-out=$(cd "$(dirname "$0")" && pwd)/testdata/$1.tar.gz
+# Launch records have the members' environment, and reports the name of the machine. This script runs from its text,
+# because an upgrade would take its file for the members' launcher.
+if [ -z "${RECORDING-}" ]; then
+	exec unshare --uts --cgroup env -i RECORDING="$(cd "$(dirname "$0")" && pwd)/testdata/$1.tar.gz" \
+		PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/tmp/theseus-release-home THESEUS_OBSERVE=0 bash -c "$(cat "$0")" record "$@"
+fi
+out=$RECORDING
+unset RECORDING
+hostname recorder
+mkdir -p "$HOME"
 work=$(mktemp -d /tmp/release.XXXXXX)
 cp "$2" "$work/theseus"
 cp "$3" "$work/etcd"
 cp "$4" "$work/newer"
 cd "$work"
 # shellcheck disable=SC2046 # several process IDs
-trap 'kill -9 $(cat "$work"/*.pid 2>/dev/null) 2>/dev/null || true; rm -rf "$work"' EXIT
+trap 'kill -9 $(cat "$work"/*.pid 2>/dev/null) 2>/dev/null || true; rm -rf "$work" "$HOME"' EXIT
 
 retry() {
 	for _ in $(seq 300); do
@@ -111,7 +120,7 @@ recorded=(data data.birth archive journal hashkv.json status.json)
 new_keys=()
 if ./theseus cluster --help 2>&1 | grep -q retire; then # since 0.5.0
 	new_keys=(--new-keys)
-	./theseus backup take --archive dir:archive --cluster c --endpoints http://127.0.91.1:2379
+	./theseus backup take --archive dir:archive --cluster c --endpoints http://127.0.91.1:2379 || [ $? = 3 ] # incomplete since 0.9.0
 	pinned=/tmp/theseus-release-pinned
 	mkdir -p $pinned/backups
 	cp theseus etcd $pinned
@@ -266,26 +275,31 @@ if ./theseus backup undelete --help 2>&1 | grep -q -- --saved; then # since 0.7.
 	recorded+=(emptied o[1-3] o[12].birth)
 fi
 
-# upgraded NAME ADDRESS takes one member with a v2 key from etcd 3.5 to 3.6, in a directory that it then enters.
-upgraded() {
-	local dir=/tmp/theseus-release-$1
+# site NAME enters a new directory, which has etcd 3.5 and 3.6 and the start of an inventory.
+site() {
+	dir=/tmp/theseus-release-$1
 	mkdir -p "$dir"/{backups,bin,3.5,3.6}
 	cp etcd "$dir/3.5/etcd"
 	cp newer "$dir/3.6/etcd"
 	ln -s "$dir/3.5/etcd" "$dir/bin/etcd"
-	ln -s "$dir/r1.pid" "$1.pid"
+	for i in 1 2 3; do ln -s "$dir/r$i.pid" "$1$i.pid"; done
 	cd "$dir"
-	cluster=r1=http://$2:2380
 	printf 'cluster: %s\nbackup: {archive: "dir:%s/backups"}\nlimits: {stall: 30s}\nmembers:\n' "$1" "$dir" >upgrade.yaml
-	work=$dir start r1 "$2" "$dir/bin/etcd" --enable-v2=true >>upgrade.yaml
+}
+# upgraded NAME ADDRESS takes one member with a v2 key from etcd 3.5 to 3.6, on a new site.
+upgraded() {
+	site "$1"
+	cluster=r1=http://$2:2380
+	work=$dir start r1 "$2" "$dir/bin/etcd" --enable-v2=true --snapshot-count=100 >>upgrade.yaml
 	retry curl -sf -X PUT "http://$2:2379/v2/keys/old" -d value=v2
 	"$work/theseus" upgrade -f upgrade.yaml --to "$dir/3.6/etcd" --remove-v2-keys --yes
 	"$work/theseus" ctl -f upgrade.yaml put "$1" 1
 }
 # keep NAME moves that directory into the recording. The test fills the programs again, as programs.txt says.
 keep() {
-	[ ! -s r1.pid ] || kill -9 "$(head -1 r1.pid)" || true
-	rm -f r1.pid ./*.log
+	for pid in r?.pid; do [ ! -s "$pid" ] || kill -9 "$(head -1 "$pid")" || true; done
+	sleep 1 # until they have ended
+	rm -f r?.pid ./*.log
 	find . -type f -perm -u+x -size +1M | sort | while read -r program; do
 		if cmp -s "$program" "$work/etcd"; then echo "$program 3.5"; else echo "$program 3.6"; fi
 	done >programs.txt
@@ -293,6 +307,15 @@ keep() {
 	cd "$work"
 	mv "/tmp/theseus-release-$1" "$1"
 	recorded+=("$1")
+}
+# interrupt NAME KIND LATER kills the background command at its first record of that kind. It fails if the journal
+# then matches the pattern LATER.
+interrupt() {
+	until grep -qs "\"kind\":\"$2\"" "upgrade-$1/journal.jsonl"; do kill -0 $!; done
+	kill -9 $!
+	wait $! || true
+	if grep -q "$3" "upgrade-$1/journal.jsonl"; then exit 1; fi
+	find /dev/shm -name 'theseus-*.lock' -lname "*theseus-release-$1*" -delete
 }
 
 if ./theseus upgrade --help 2>&1 | grep -q -- --remove-v2-keys; then # since 0.8.0
@@ -307,11 +330,7 @@ if ./theseus upgrade --help 2>&1 | grep -q -- --remove-v2-keys; then # since 0.8
 	# A rollback through a snapshot that was killed once it had staged the rebuilt data.
 	upgraded staged 127.0.91.42
 	"$work/theseus" upgrade rollback --via snapshot --yes &
-	until grep -q '"kind":"staged"' upgrade-staged/journal.jsonl; do kill -0 $!; done
-	kill -9 $!
-	wait $! || true
-	if grep -q '"intent".*start-all' upgrade-staged/journal.jsonl; then exit 1; fi # killed too late
-	find /dev/shm -name 'theseus-*.lock' -lname '*theseus-release-staged*' -delete
+	interrupt staged staged '"intent".*start-all'
 	keep staged
 
 	# A downgrade that has reached 3.4.
@@ -348,7 +367,7 @@ if ./theseus upgrade --help 2>&1 | grep -q -- --remove-v2-keys; then # since 0.8
 	for key in f g; do
 		ctl put $key 1
 		sleep 2 # a mark has whole seconds
-		./theseus backup take "${backup[@]}"
+		./theseus backup take "${backup[@]}" || [ $? = 3 ] # incomplete since 0.9.0
 	done
 	stop serve
 	manifests=(archive/*.json)
@@ -356,10 +375,59 @@ if ./theseus upgrade --help 2>&1 | grep -q -- --remove-v2-keys; then # since 0.8
 	cp "${manifests[1]}" next.json
 	./theseus backup prune --archive dir:archive --keep daily=1
 	./theseus backup prune --archive dir:archive --id "$(basename "${manifests[0]}" .json)"
-	ls archive/c.breaks/*.began archive/c.breaks/*.released
+	ls archive/c.breaks/*.released # since 0.9.0, the manifests have this break, so it needs no mark "began"
 	rm -r theseus serve.log early.db data data.birth
 	cd "$work"
 	recorded+=(lowered breaks)
+fi
+
+if ./theseus upgrade clean --help 2>&1 | grep -q 'upgrade clean'; then # since 0.9.0
+	# An upgrade that has edited a configuration file: the edit record, the launch record and the report.
+	site edited
+	url=http://127.0.91.43:2379
+	cat >etcd.yml <<-END
+		name:   r1 # aligned
+		data-dir: $dir/r1
+		enable-v2:   false # 3.6 lacks this
+		listen-client-urls: $url
+		advertise-client-urls: $url
+		listen-peer-urls: http://127.0.91.43:2380
+	END
+	cp etcd.yml original.yml
+	echo "  - {name: r1, endpoint: \"$url\", host: {kind: process, dir: $dir, pidFile: $dir/r1.pid, command: [$dir/bin/etcd, --config-file, $dir/etcd.yml]}}" >>upgrade.yaml
+	(RECORDED=yes "$dir/bin/etcd" --config-file "$dir/etcd.yml" >r1.log 2>&1 & echo $! >r1.pid)
+	retry "$work/theseus" ctl -f upgrade.yaml put edited 1
+	"$work/theseus" upgrade -f upgrade.yaml --to "$dir/3.6/etcd" --no-rehearsal --yes
+	ls r1.pid.launch r1.pid.theseus-kept/edits.json upgrade-edited/reports/*.json
+	if cmp -s etcd.yml original.yml; then exit 1; fi
+	keep edited
+
+	# The repair of a member that got etcd 3.6 by hand. It was killed once it had copied the data aside.
+	site repaired
+	cluster=r1=http://127.0.91.44:2380
+	work=$dir start r1 127.0.91.44 "$dir/bin/etcd" --enable-v2=false >>upgrade.yaml
+	retry "$work/theseus" ctl -f upgrade.yaml put repaired 1
+	crash r1
+	ln -sf "$dir/3.6/etcd" bin/etcd
+	"$work/theseus" upgrade -f upgrade.yaml --to "$dir/3.5/etcd" --yes &
+	interrupt repaired copies '"intent".*start-all'
+	ls r1/.theseus-aside-*-copy/.copied
+	keep repaired
+
+	# A put-back that was killed just after its first member had crashed on etcd 3.6.
+	site crashed
+	cluster=r1=http://127.0.91.45:2380,r2=http://127.0.91.46:2380,r3=http://127.0.91.47:2380
+	for i in 1 2 3; do work=$dir start "r$i" "127.0.91.$((44 + i))" "$dir/bin/etcd" >>upgrade.yaml; done
+	retry "$work/theseus" ctl -f upgrade.yaml put crashed 1
+	retry "$work/theseus" upgrade -f upgrade.yaml --to "$dir/3.6/etcd" --dry-run
+	"$work/theseus" upgrade -f upgrade.yaml --to "$dir/3.6/etcd" --no-rehearsal --observe 5m --yes &
+	until grep -qs '"kind":"serving"' upgrade-crashed/journal.jsonl; do kill -0 $!; sleep 0.2; done
+	sleep 5 # until the member is being watched
+	for pid in r?.pid; do
+		if cmp -s "/proc/$(head -1 "$pid")/exe" 3.6/etcd; then kill -9 "$(head -1 "$pid")"; fi
+	done
+	interrupt crashed crashed put-back-end
+	keep crashed
 fi
 
 tar --sparse --sort=name --owner=0 --group=0 --numeric-owner -c "${recorded[@]}" | gzip -9n >"$out"

@@ -19,7 +19,9 @@ func installRecorded(t *testing.T, dir, name string) (home string) {
 	home = "/tmp/theseus-release-" + name
 	run(t, dir, "rm", "-rf", home)
 	t.Cleanup(func() {
-		killStarted(filepath.Join(home, "r1.pid"))
+		for _, name := range []string{"r1", "r2", "r3"} {
+			killStarted(filepath.Join(home, name+".pid"))
+		}
 		_ = os.RemoveAll(home)
 	})
 	run(t, dir, "mv", "-T", name, home)

@@ -57,7 +57,12 @@ func TestStored(t *testing.T) {
 				checkRouteRecord(t, dir)
 				checkStagedRollback(t, dir)
 				checkDowngradeRecord(t, dir)
-				checkBreakMarks(t, filepath.Join(dir, "breaks"))
+				checkBreakMarks(t, filepath.Join(dir, "breaks"), release)
+			}
+			if release.AtLeast(version.V(0, 9, 0)) {
+				checkEditRecord(t, dir)
+				checkRepairJournal(t, dir)
+				checkPutBackJournal(t, dir)
 			}
 		})
 	}
