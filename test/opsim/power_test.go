@@ -129,3 +129,17 @@ func TestStartGoesOnAfterAMemberFails(t *testing.T) {
 		return Script{Commands: []string{"cluster start"}}
 	}, "m2: started", "m3: started")
 }
+
+// m1 has an old copy and m3 is behind, so together they would outvote m2. The model fails the run if a write is lost.
+func TestStartKeepsTheWritesThatOneMemberHas(t *testing.T) {
+	directed(t, func(w *World) Script {
+		w.Bootstrap(3, Etcd35)
+		w.Host("m3").Stop()
+		old := *w.Host("m1").Data()
+		w.Write()
+		w.Host("m1").Stop()
+		w.Host("m2").Stop()
+		*w.Host("m1").Data() = old
+		return Script{Commands: []string{"cluster start"}}
+	}, "until a quorum has the newest", "exit 0")
+}

@@ -75,7 +75,11 @@ func (j *startJob) order(ctx context.Context, env *frame.Env, judge safety.Judge
 		p.Summary = append(p.Summary, fmt.Sprintf("The members' logs differ, so the start of %s waits until a quorum has the newest.",
 			strings.Join(slices.Concat(groups[1:]...), ", ")))
 	}
-	reorder(p, slices.Concat(groups...))
+	var names []string
+	for _, group := range groups { // within one, any order is safe
+		names = append(names, lists.Filter(starts, func(name string) bool { return slices.Contains(group, name) })...)
+	}
+	reorder(p, names)
 	return nil
 }
 

@@ -30,7 +30,7 @@ func (s sinceStop) restored(h survey.Host) bool {
 
 // intact reports whether the cluster served until the stop, and no member's data has changed since.
 func (s sinceStop) intact() bool {
-	return s.stop.Voters > 0 && !slices.ContainsFunc(s.all, func(h survey.Host) bool { return h.Active() || !s.untouched(h) })
+	return s.stop.Cluster != 0 && !slices.ContainsFunc(s.all, func(h survey.Host) bool { return h.Active() || !s.untouched(h) })
 }
 
 // most reports whether something holds for a quorum of the members.

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"theseus/internal/etcd/facts"
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/judge/safety"
 )
@@ -38,6 +39,27 @@ func TestStartAfterARestore(t *testing.T) {
 		p, err := planStart(&frame.Env{Inventory: env.Inventory, Last: judge.Last}, judge, all)
 		if got := outcome(p, err); got != c.want || p.Result.Revision != c.revision {
 			t.Errorf("%+v: got %q and revision %d", c, got, p.Result.Revision)
+		}
+	}
+}
+
+func TestLogsAreReadUnlessAServingClusterWasStopped(t *testing.T) {
+	for _, c := range []struct {
+		views []facts.Member
+		later time.Duration
+		want  bool
+	}{{servedBy("m1", "m1"), 0, true}, {servedBy("m1", "m1"), time.Hour, false}, {nil, 0, false}} {
+		for i := range c.views {
+			c.views[i].ClusterID = 9
+		}
+		stop, err := planStop(env, judgeOf("u", c.views), membersOf("u"), false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		all, stoppedAt := membersOf("d"), time.Unix(1000, 0)
+		stop.Result.Members[0].Written, all[0].Usage.Written = stoppedAt, stoppedAt.Add(c.later)
+		if got := (sinceStop{stop.Result, all}).intact(); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
 		}
 	}
 }
