@@ -19,10 +19,10 @@ func TestOverviewShowsTheTargetsOfADirectory(t *testing.T) {
 	running := version.V(3, 5, 30)
 	members := []facts.Member{{Name: "m1", Server: running, Cluster: running.Trunc(), Healthy: true, Leader: 1}}
 	for archives, want := range map[string]string{
-		"3.5.31 3.6.9 3.6.10 3.7.1": "3.5.31 -; 3.6.10 -; 3.7.1 3.6.10",
-		"3.5.20 3.6.10":             "3.6.10 -",
-		"3.7.1":                     "3.7.1 (missing)",
-		"3.4.40 3.5.30":             "",
+		"3.5.31 3.6.16 3.6.17 3.7.1": "3.5.31 -; 3.6.17 -; 3.7.1 3.6.17",
+		"3.5.20 3.6.17":              "3.6.17 -",
+		"3.7.1":                      "3.7.1 (missing)",
+		"3.4.40 3.5.30":              "",
 	} {
 		m := &migration{to: &etcdRequest{releases: t.TempDir()}}
 		m.inv = new(inventory.Inventory)

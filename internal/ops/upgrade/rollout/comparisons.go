@@ -8,13 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/etcd/facts"
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/run/display"
 	"theseus/internal/ops/run/journal"
 	"theseus/internal/ops/upgrade/plan"
-	"theseus/internal/storage/storehash"
 )
 
 // recordBackup is a backup that a resumed run has taken. Its text is that of a backup step.
@@ -60,13 +58,7 @@ func (c *comparisons) beforeReady(ready plan.Step) {
 	}
 }
 
-func (c *comparisons) forgetRestarted() {
-	for name, at := range c.restarted {
-		if !c.compared[name].After(at) {
-			delete(c.compared, name)
-		}
-	}
-}
+func (c *comparisons) forgetRestarted() { c.compared.ForgetRestarted(c.restarted) }
 
 // restartFollows reports whether another member restarts after a step, and before a version pin ends the command.
 func restartFollows(steps []plan.Step, after plan.Step, pending func(plan.Step) bool) bool {
@@ -79,15 +71,6 @@ func restartFollows(steps []plan.Step, after plan.Step, pending func(plan.Step) 
 		}
 	}
 	return false
-}
-
-// missed reports whether a large member that serves was due for a comparison, and has not had it.
-func (c *comparisons) missed(views []view) bool {
-	return slices.ContainsFunc(views, func(v view) bool {
-		_, restarted := c.restarted[v.Name]
-		_, compared := c.compared[v.Name]
-		return restarted && !compared && facts.Fine(v) && storehash.Large(v)
-	})
 }
 
 // backUp is the backup step.

@@ -80,7 +80,6 @@ func (g *gatekeeper) gate(ctx context.Context, s plan.Step) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	g.ledger.noteCompared()
 	v2, err := g.v2.checkV2(ctx, views)
 	if err != nil {
 		return "", err

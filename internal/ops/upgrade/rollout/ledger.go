@@ -71,23 +71,6 @@ func (l *ledger) dropGivenUp() {
 	}
 }
 
-// owesComparison reports whether a member was restarted, and its data has not been compared since.
-func (l *ledger) owesComparison() (owes bool) {
-	for _, rec := range l.j.Records {
-		if rec.Kind == recordUncompared || rec.Kind == recordCompared {
-			owes = rec.Kind == recordUncompared
-		}
-	}
-	return owes
-}
-
-// noteCompared follows a comparison that has found the data equal.
-func (l *ledger) noteCompared() {
-	if l.owesComparison() {
-		_ = l.j.Append(record{Kind: recordCompared}) // without it, the data is compared once more
-	}
-}
-
 // canReplan reports whether apply would take another target, and not keep the plan of this run.
 func (l *ledger) canReplan() bool {
 	_, pinned := ToRelease(l.p, l.steps)

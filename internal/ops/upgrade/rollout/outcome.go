@@ -7,13 +7,6 @@ import (
 	"theseus/internal/base/advice"
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/judge/outcome"
-	"theseus/internal/ops/run/journal"
-)
-
-// The kinds of record that say whether a comparison of the members' data is still owed.
-const (
-	recordUncompared journal.Kind = "uncompared"
-	recordCompared   journal.Kind = "compared"
 )
 
 // settleV2 ends a command by repeating the v2 check, if its steps went on without it. What stays open is a gap.

@@ -112,6 +112,7 @@ func (j *resetJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	}
 	if accepted && slices.ContainsFunc(sites, site.Serves) {
 		p.Summary = []string{"Nothing to do: root has this password already, or authentication is not enabled."}
+		p.Result.Others = names(reachable(sites))
 		return p, nil
 	}
 	d := resetPlan{scope: scope{Members: names(reachable(sites))}}
