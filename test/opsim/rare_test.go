@@ -40,7 +40,7 @@ func TestInterruptedRemovalOfSavedDefinitionsResumes(t *testing.T) {
 	directed(t, func(w *World) Script {
 		w.injectAt(AtRecord, "-finish", CtrlC, "")
 		return newMigration(w, 3, Etcd35, Theseus).script("upgrade apply", "upgrade rollback")
-	}, "FAULT press Ctrl-C", "the backup remains")
+	}, "FAULT press Ctrl-C", "removed the saved definitions")
 }
 
 func TestStopSaysThatItsLockStaysInTheCluster(t *testing.T) {

@@ -30,8 +30,12 @@ func (f *Flags) RequireLogin(ctx context.Context, hosts survey.Hosts) (live bool
 		return false, nil
 	}
 	client, err := clientOf(inv)
-	if err != nil {
+	if err != nil && f.Access != safety.IfAvailable {
 		return false, advice.Wrap(err, advice.Action("give the password with --password-file"))
+	} else if err != nil { // with it, every member would seem to be down
+		f.cmd.PrintErrf("note: going on without a login: %v\n", err)
+		inv.SetLogin(connect.Login{})
+		client.User = ""
 	}
 	gate := f.decidingGate(ctx, hosts, client)
 	lack := client.Lacks(gate, f.Access)
@@ -47,10 +51,15 @@ func (f *Flags) RequireLogin(ctx context.Context, hosts survey.Hosts) (live bool
 		lack = client.Lacks(gate, f.Access)
 		question = "The members' data has another password. Try again: "
 	}
-	if ctx.Err() != nil || f.Access == safety.IfAvailable {
+	unmet := refusal(lack, client)
+	switch {
+	case ctx.Err() != nil || unmet == nil:
 		return gate.Live, context.Cause(ctx)
+	case f.Access == safety.IfAvailable:
+		f.cmd.PrintErrf("note: %s, so the members cannot be checked: %s\n", unmet.Why, unmet.Next)
+		return gate.Live, nil
 	}
-	return gate.Live, refusal(lack, client)
+	return gate.Live, unmet
 }
 
 // decidingGate returns the response of a running member, or else what the hosts show. One database suffices to ask for
@@ -84,12 +93,12 @@ func clientOf(inv *inventory.Inventory) (c safety.Client, err error) {
 	return c, err
 }
 
-func refusal(lack safety.Lack, client safety.Client) error {
+func refusal(lack safety.Lack, client safety.Client) *verdict.Unmet {
 	switch lack {
 	case safety.LacksCertificate:
-		return verdict.No("the members require a client certificate", advice.Action(certificateFlags))
+		return verdict.Refuse(advice.Action(certificateFlags), "the members require a client certificate")
 	case safety.LacksLogin:
-		return verdict.No("authentication is enabled, and the command has no login", safety.LoginAdvice)
+		return verdict.Refuse(safety.LoginAdvice, "authentication is enabled, and the command has no login")
 	case safety.LoginRefused:
 		return verdict.Refuse(advice.Cases(safety.LoginAdvice,
 			advice.Whenf("if root's password is lost, %s sets a new one", advice.Command("cluster", "reset-password"))),

@@ -3,8 +3,10 @@ package survey
 // This file finds out which credentials the members want, also if they are down.
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"strconv"
 	"sync"
 
 	"go.etcd.io/etcd/api/v3/authpb"
@@ -88,8 +90,10 @@ func (s Hosts) StoredGate(ctx context.Context, m inventory.Member) (g Gate, foun
 		return g, false
 	}
 	secure := connect.Secure(m.Endpoint)
-	g.CertificateLogsIn = secure && h.Flags.Value("client-cert-auth") == "true"
-	g.WantsCertificate = g.CertificateLogsIn || (secure && h.Flags.Value("trusted-ca-file") != "")
+	value := cmp.Or(h.Flags.Value("client-cert-auth"), "false")
+	on, unknown := strconv.ParseBool(value)
+	g.WantsCertificate = secure && on
+	g.CertificateLogsIn = secure && (on || unknown != nil)
 	ctx, cancel := context.WithTimeout(ctx, probe.HostTimeout)
 	defer cancel()
 	err := s.WithData(ctx, m.Name, func(d hostdata.Dir) error {
@@ -100,6 +104,9 @@ func (s Hosts) StoredGate(ctx context.Context, m inventory.Member) (g Gate, foun
 		stored, err := dbpeek.Read(db.File, db.Run)
 		g.GuardsData, g.Users = stored.Auth, stored.Users
 		g.GuardsStatus = stored.Auth && stored.Version.AtLeast(version.V3_5)
+		if secure && h.Flags.Value("trusted-ca-file") != "" && stored.Version.AtLeast(version.V3_4) {
+			g.WantsCertificate = true
+		}
 		return err
 	})
 	return g, err == nil || (g.WantsCertificate && s.Inventory.TLS.Cert == "")

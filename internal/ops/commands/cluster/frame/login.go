@@ -16,7 +16,8 @@ var access = map[string]safety.Access{
 	"start": safety.ToStatus, "restart": safety.ToStatus,
 	"tls renew": safety.RepairsTLS, "tls rotate-ca": safety.RepairsTLS,
 	"stop": safety.IfAvailable, "restore": safety.IfAvailable, "retire": safety.IfAvailable, "destroy": safety.IfAvailable,
-	"create": safety.WithoutLogin, "reset-password": safety.WithoutLogin,
+	"recover": safety.IfAvailable, // after the loss of the password too, it must come before reset-password
+	"create":  safety.WithoutLogin, "reset-password": safety.WithoutLogin,
 }
 
 // requireLogin gets the login that the cluster wants. It refuses no unfinished run, which may have members to start again.
