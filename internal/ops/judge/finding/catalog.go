@@ -103,9 +103,9 @@ var (
 	DiskLow             = preflight.addCondition(condition.DiskLow, Warn, "a member's data disk is low on space", "free some space: an upgrade writes a snapshot and a new WAL segment")
 	CertificateExpiring = preflight.addCondition(condition.CertificateExpiring, Warn, "a certificate expires soon", "renew it first: open connections survive expiry, but a restarted member cannot reconnect")
 	ClockSkewed         = preflight.addCondition(condition.ClockSkewed, Warn, "a member's clock is skewed", "enable time synchronization on its host")
-	AuthNoLogin         = preflight.add("AUTH-NO-LOGIN", Block, "authentication is enabled, but the inventory has no credentials", "add a user with the root role to the inventory: auth: {user: root, passwordFile: FILE}")
+	AuthNoLogin         = preflight.add("AUTH-NO-LOGIN", Block, "authentication is enabled, but the inventory has no credentials", "give a user with the root role with --user and --password-file, or in the inventory: auth: {user: root, passwordFile: FILE}")
 	AuthLapsed          = preflight.add("AUTH-LAPSED", Block, "authentication is enabled, but etcd 3.0 has not enforced it since it restarted, and any later release would", "run theseus ctl auth enable to enforce it again, or theseus ctl auth disable")
-	AuthFailed          = preflight.add("AUTH-FAILED", Block, "the cluster rejects the inventory's credentials", "correct auth.user or the password in auth.passwordFile")
+	AuthFailed          = preflight.add("AUTH-FAILED", Block, "the cluster rejects the inventory's credentials", "correct --user and --password-file, or auth in the inventory")
 	ClientsRefused      = preflight.add("CLIENTS-REFUSED", Warn, "the target refuses requests that the running etcd serves", "give the clients that do this a login with the needed permission or role")
 	LoginsEnd           = preflight.add("LOGINS-END", Warn, "the upgrade ends the logins of clients with a password",
 		"afterwards, restart the clients that do not log in again by themselves, such as APISIX, jetcd and Node's etcd3")

@@ -111,6 +111,9 @@ func Check(f Facts) []Remark {
 			explained = append(explained, m.Name)
 		}
 	}
+	if slices.ContainsFunc(f.Members, func(m facts.Member) bool { return m.Cause.Denied() }) { // its fix is for members that are down
+		r.all = lists.Filter(r.all, func(x Remark) bool { return x.Code != finding.VersionUnknown.String() })
+	}
 	r.health(f, explained)
 	revivals := new(remarks).revivals(f, c, route)
 	for _, m := range f.Members {

@@ -59,7 +59,8 @@ func (p repair) quorum() int { return facts.Quorum(p.size()) }
 // may be in the network or in the inventory, and only the operator can ask for an outage.
 func (r *remarks) knownDown(p repair) bool {
 	left := p.size() - p.voters(dead)
-	if left < p.quorum() || (p.rebuilds && p.ViaSnapshot) {
+	barred := lists.Filter(p.Members, func(m facts.Member) bool { return m.Cause.Barred() && !dead(m) })
+	if left < p.quorum() || (p.rebuilds && p.ViaSnapshot && len(barred) == 0) {
 		return true
 	}
 	if p.LoginErr != "" {
@@ -69,6 +70,15 @@ func (r *remarks) knownDown(p repair) bool {
 		if m.Err != "" && !dead(m) && !r.unasked(p.Facts, m) && m.HostErr != "" {
 			r.add(finding.HostLost, m.Name, "does not respond, and its host cannot be read: "+m.HostErr, "")
 		}
+	}
+	for _, m := range barred {
+		if !r.unasked(p.Facts, m) {
+			r.addAs(finding.NoResponse, finding.Block, m.Name, "is running, but cannot be asked: "+strings.TrimSuffix(m.Err, "; "+m.Advice),
+				cmp.Or(m.Advice, "correct --cacert, --cert and --key, or tls in the inventory"))
+		}
+	}
+	if len(barred) > 0 { // they may well have a leader
+		return false
 	}
 	why := fmt.Sprintf("no member reports a leader, but %d of %d voters may be running, which is a quorum: "+
 		"the cluster is not known to be down for its programs", left, p.size())
