@@ -57,7 +57,7 @@ Write a host of such a name as ssh://HOST.
 
 If the members require a client certificate, migrate asks before it copies one from the
 host. It keeps that key, and the password of etcd's user root, in secrets-CLUSTER, which
-only you can read. The password is removed when the migration is finished or rolled back,
+only you can read. Both are removed when the migration is finished or rolled back,
 or does not begin. A sudo password is not stored.`,
 		Example: help.Indent(`theseus migrate admin@node1 --dry-run
 theseus migrate admin@node1

@@ -338,10 +338,12 @@ func Await(
 	}
 	defer probe.Close()
 	checker := health.Checker{Probe: probe, Names: names}
+	var login health.LoginWatch
 	return health.Wait(ctx, limit, run.Screen, func() error {
 		views := checker.Observe(ctx)
 		if waits := pending(views); waits != "" {
-			return cmp.Or(health.Final(Alive(ctx, run, names)), health.Final(run.RefuseLogin(views)), errors.New(waits))
+			return cmp.Or(health.Final(Alive(ctx, run, names)), health.Final(run.RefuseLogin(views)), login.Check(views...),
+				errors.New(waits))
 		}
 		return nil
 	})
