@@ -7,16 +7,16 @@ import (
 	"theseus/internal/etcd/facts"
 	"theseus/internal/ops/commands/cluster/recovery"
 	"theseus/internal/ops/data/rebuild"
-	"theseus/internal/ops/judge/replica"
+	copies "theseus/internal/ops/judge/replica"
 )
 
 // sampled has one key and three members, and a log that ends at commit.
 func sampled(commit, key uint64, sums ...uint32) (s recovery.Sample) {
 	s.MemberID, s.Commit, s.Members = 1, commit, slices.Grow(s.Members, 3)[:3]
-	s.History = replica.History{Commit: commit, Revision: 5, Horizon: 5}
-	s.History.Keys = []replica.KeySum{{Name: key, Created: 2, Modified: 2}}
+	s.History = copies.History{Commit: commit, Revision: 5, Horizon: 5}
+	s.History.Keys = []copies.KeySum{{Name: key, Created: 2, Modified: 2}}
 	for _, sum := range sums {
-		s.History.Entries = append(s.History.Entries, replica.EntrySum{Term: 2, Sum: sum})
+		s.History.Entries = append(s.History.Entries, copies.EntrySum{Term: 2, Sum: sum})
 	}
 	return s
 }
@@ -26,8 +26,8 @@ func TestEstranged(t *testing.T) {
 	alone, rebuilt, emptied := own, sampled(99, 7), sampled(99, 7)
 	alone.Members, rebuilt.Removed, emptied.History.Keys = own.Members[:1], []uint64{1}, nil
 	damaged, sound := sampled(10, 1), sampled(99, 1, 99)
-	damaged.History.Keys = []replica.KeySum{{Name: 1, Created: 2}, {Name: 2, Created: 3}}
-	sound.History.Keys = append(slices.Clone(damaged.History.Keys), replica.KeySum{Name: 3, Created: 4})
+	damaged.History.Keys = []copies.KeySum{{Name: 1, Created: 2}, {Name: 2, Created: 3}}
+	sound.History.Keys = append(slices.Clone(damaged.History.Keys), copies.KeySum{Name: 3, Created: 4})
 	for name, c := range map[string]struct {
 		own, live recovery.Sample
 		refused   bool
