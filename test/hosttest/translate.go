@@ -82,14 +82,16 @@ var Hops = []setting.Hop{
 	{From: version.V(3, 6, 0), To: version.V(3, 7, 0)},
 }
 
-// CheckThereAndBack translates the settings of random definitions over one to three hops, and reverses that in one
-// step. The files must come back byte for byte, although the word release-N in them changes with each hop, as a
+// CheckThereAndBack translates the settings of random definitions over one to four hops, and reverses that in steps
+// of any length. The files must come back byte for byte, although the word release-N in them changes with each hop, as a
 // program does. A renamed setting must keep its place, and no trail may have the [Secret].
 func CheckThereAndBack[T any](t *testing.T, form executor.Form[T], define func(*rand.Rand, []Written) T) {
 	t.Helper()
-	for seed := range uint64(20) {
+	for seed := range uint64(24) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		first := define(random, OldSettings(random))
+		from := 3 + int(seed%4)
+		release := func(hop int) version.Version { return version.V(3, from+hop, 0) }
+		first := withRelease(form, define(random, SettingsOf(random, from)), release(0))
 		edit := func(old T, tr *setting.Translation, to version.Version, earlier []executor.Trail) (T, executor.Trail) {
 			now, err := form.Read(old)
 			must(t, err)
@@ -103,20 +105,27 @@ func CheckThereAndBack[T any](t *testing.T, form executor.Form[T], define func(*
 		now := first
 		var done []*setting.Translation
 		var trails []executor.Trail
-		for _, hop := range Hops[:3-seed%4%3] {
+		for hop := range max(1, 7-from-random.IntN(3)/2) {
 			settings, err := form.Read(now)
 			must(t, err)
-			done = append(done, setting.Translate(settings, hop))
+			done = append(done, setting.Translate(settings, setting.Hop{From: release(hop), To: release(hop + 1)}))
 			var trail executor.Trail
-			now, trail = edit(now, done[len(done)-1], hop.To, nil)
+			now, trail = edit(now, done[hop], release(hop+1), nil)
 			trails = append(trails, stored(t, trail))
 		}
 		CheckPlaces(t, fmt.Sprint(form.Texts(first)), fmt.Sprint(form.Texts(now)))
-		back, _ := edit(now, setting.Join(done...).Reverse(), Hops[0].From, trails)
+		back := now
+		for at := len(done); at > 0; {
+			to := random.IntN(at)
+			if undo := setting.Join(done[to:at]...).Reverse(); undo != nil {
+				back, _ = edit(back, undo, release(to), trails[to:at])
+			}
+			back, at = withRelease(form, back, release(to)), to
+		}
 		got := maps.Clone(form.Texts(back))
 		maps.DeleteFunc(got, func(_, text string) bool { return text == "" }) // it was created, and is removed
 		if !maps.Equal(got, form.Texts(first)) {
-			t.Fatalf("seed %d:\n%s\nbecomes\n%s\nand then\n%s", seed, form.Texts(first), form.Texts(now), got)
+			t.Errorf("seed %d:\n%s\nbecomes\n%s\nand then\n%s", seed, form.Texts(first), form.Texts(now), got)
 		}
 	}
 }

@@ -2,8 +2,10 @@ package oldinstaller
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -65,6 +67,38 @@ func (s *site) ownSettings(file string, texts executor.Texts, launcher setting.M
 			Fix: "if that is not intended, correct them in " + file})
 	}
 	return found
+}
+
+// definition reads the next start of a running member whose executor edits its launcher, as that of a unit does. The
+// member has started from it, but the hand-back or an installer may have changed it since.
+func (s *site) definition(ctx context.Context) ([]Trap, error) {
+	if s.planning() || !s.state.Running || s.state.Program.Binary == "" {
+		return nil, nil
+	}
+	d, err := s.x.Definition(ctx)
+	if errors.Is(err, launch.ErrOpaque) || errors.Is(err, executor.ErrUnreachable) { // only a start tells
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	var fixes []string
+	next := d.Call.Program
+	named := path.IsAbs(next) && !launch.Computed(next) && launch.IsMember(next) && next != s.state.Program.Binary
+	if named && !s.hasProgram(ctx, next) && !s.x.Runs(ctx, executor.Program{Binary: next}) && s.host.Interpreter(ctx, next) == "" {
+		fixes = append(fixes, "make it start "+s.state.Program.Binary+" instead of "+next)
+	}
+	if fit := s.fit(setting.Read(d.Args, d.Env)); !d.HidesSettings() {
+		removals := lists.Map(fit.Refused, func(flag string) setting.Change { return setting.Change{Flag: flag, Unset: true} })
+		if edits := describeChanges(slices.Concat(fit.Changes, removals)); edits != "" {
+			fixes = append(fixes, edits)
+		}
+	}
+	if fixes == nil {
+		return nil, nil
+	}
+	return []Trap{{Kind: Launcher, Fatal: true, exact: true, Fix: "in its definition, " + strings.Join(fixes, "; "),
+		Why: "its next start would have the program or the settings of another version"}}, nil
 }
 
 func dashed(flags []string) string { return "--" + strings.Join(flags, ", --") }

@@ -111,6 +111,9 @@ func (m Member) Find(ctx context.Context) (found []Trap) {
 		case s.isPod():
 		case !s.Theseus:
 			checks = append(checks, s.etcdChecks()...)
+			if !traits.InInventory && !traits.ByHand && len(s.Route) > 0 {
+				checks = append(checks, s.definition)
+			}
 		case traits.InInventory:
 			checks = append(checks, s.oldStarts)
 		case traits.ByHand:

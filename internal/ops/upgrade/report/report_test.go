@@ -9,6 +9,7 @@ import (
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/run/journal"
+	"theseus/internal/ops/upgrade/oldinstaller"
 	"theseus/internal/ops/upgrade/plan"
 	"theseus/internal/ops/upgrade/rollout"
 	"theseus/internal/storage/vfs"
@@ -46,6 +47,12 @@ func contains(t *testing.T, text string, parts ...string) {
 func TestStateBeforeAndAfter(t *testing.T) {
 	contains(t, New(halfway(Upgrade)).Markdown(), `| m\|\<b>1 | 3.5.9 | now |`, "| m2 | 3.5.9 | 3.5.9 |", "backup 7", "theseus upgrade rollback")
 	contains(t, New(halfway(Rollback)).Markdown(), `| m\|\<b>1 | 3.7.9 | now |`, "| m2 | 3.5.9 | 3.5.9 |")
+}
+
+func TestReportHasTheNewCommandLine(t *testing.T) {
+	run := halfway(Rollback)
+	run.Summary.Traps = []oldinstaller.Trap{{Member: "m2", Kind: oldinstaller.CommandLine, Why: "why", Fix: "how", Command: "etcd --cors '*'"}}
+	contains(t, New(run).Markdown(), "## Left to do on the hosts\n\n    m2: why\n      fix: how\n        etcd --cors '*'\n")
 }
 
 func TestResumedRunHasOneReport(t *testing.T) {

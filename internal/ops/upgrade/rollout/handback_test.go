@@ -30,6 +30,30 @@ func TestWhichPlansAStaleLauncherStops(t *testing.T) {
 	}
 }
 
+func TestOutcomeOfTrapsAfterARollback(t *testing.T) {
+	stale := oldinstaller.Trap{Member: "a", Kind: oldinstaller.Script, Fatal: true}
+	leftover := oldinstaller.Trap{Member: "a", Kind: oldinstaller.Leftover, Automatic: true}
+	for _, c := range []struct {
+		trap   oldinstaller.Trap
+		member string
+		want   outcome.Outcome
+	}{
+		{stale, "", outcome.Incomplete},
+		{stale, "a", outcome.Incomplete},
+		{stale, "b", outcome.Complete},
+		{leftover, "", outcome.Incomplete},
+		{leftover, "a", outcome.Complete},
+		{oldinstaller.Trap{Member: "a", Kind: oldinstaller.Unknown}, "", outcome.Unknown},
+		{oldinstaller.Trap{Member: "a", Kind: oldinstaller.CommandLine}, "", outcome.Complete},
+	} {
+		l := launchers{req: &request{rollingBack: true, member: c.member}, promise: &promise{}}
+		shown := l.reportLaunchers([]oldinstaller.Trap{c.trap})
+		if got := outcome.Of(l.promise.ending.Gaps...).Outcome; got != c.want || len(shown) != 1 {
+			t.Errorf("%+v for %q: got %s and %d traps, want %s", c.trap, c.member, got, len(shown), c.want)
+		}
+	}
+}
+
 func TestOutcomeOfTraps(t *testing.T) {
 	for _, c := range []struct {
 		trap oldinstaller.Trap

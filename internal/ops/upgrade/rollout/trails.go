@@ -38,11 +38,15 @@ func (sw *swapper) keepTrail(ctx context.Context, swap plan.Step, e *executor.Ed
 	}
 }
 
-// reversedBy returns the names of the edits that a swap back reverses, from the first to the last.
+// reversedBy returns the names of the edits that a swap back reverses, from the first to the last. Those that
+// an earlier swap back has reversed are not among them: a trail that only adds text could add it twice.
 func reversedBy(steps []plan.Step, back plan.Step) (names []string) {
 	swaps := swapsOf(steps, back.Member)
 	first := slices.IndexFunc(swaps, func(s plan.Step) bool { return series(s.Before) == series(back.Target) })
 	for i, s := range swaps {
+		if first >= 0 && i > first && series(s.Before) == series(back.Before) {
+			break
+		}
 		if first >= 0 && i >= first && s.Settings != nil {
 			names = append(names, editName(s))
 		}

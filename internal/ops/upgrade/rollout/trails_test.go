@@ -24,4 +24,7 @@ func TestSwapBackReversesOnlyTheLaterEdits(t *testing.T) {
 			t.Errorf("to 3.%d: %q", minor, got)
 		}
 	}
+	if got := reversedBy(steps, plan.Step{Member: "a", Before: etcd(4), Target: etcd(3)}); !slices.Equal(got, []string{"3.3 to 3.4"}) {
+		t.Errorf("in the last of several steps: %q", got)
+	}
 }
