@@ -92,7 +92,13 @@ func (r *rollback) back(ctx context.Context) error {
 		if err := cmp.Or(r.verifyBack(ctx), r.noTheseusLeft(ctx)); err != nil {
 			return err
 		}
+		if err := r.launchers.sweep(ctx); err != nil {
+			return err
+		}
 		r.adviseAfterRollback()
+		if r.ledger.p.Ended == "" { // a fix of a launcher has opened the run again
+			return r.walker.stopped(r.ledger.j.End(rolledBack))
+		}
 		return nil
 	}
 	moved := r.memberMoved()
