@@ -45,8 +45,9 @@ func (x *manual) NeedsPin(ctx context.Context) (executor.PinNeed, error) {
 	if _, isRKE2 := rke2Dir(x.host.Spec); !isRKE2 {
 		return executor.PinNeed{}, nil
 	}
-	out, err := x.host.Script(ctx, executor.TrialFunctions+`PATH=$PATH:/usr/local/bin:/opt/rke2/bin
-rke2=$(command -v rke2) && (exec_trial root host "$rke2" --version) || true`)
+	const script = `PATH=$PATH:/usr/local/bin:/opt/rke2/bin
+rke2=$(command -v rke2) && (exec_trial root host "$rke2" --version) || true`
+	out, err := x.host.Script(ctx, executor.TrialFunctions+script)
 	if err != nil {
 		return executor.PinNeed{}, fmt.Errorf("get the version of RKE2: %w", err)
 	}
