@@ -16,13 +16,15 @@ names=$(printf '%s\n' "$dirs" | sed 's|.*/||')
 
 # Prints "F FILE" for each small text file that has one of the names, "L LINK" for each link whose target has one,
 # "T LINK" for each link that leads somewhere, and the errors of the search. The first argument is the depth.
+# It skips the layers of a container engine, which has the directory "l" among them.
 search() {
 	depth=$1 limit=
 	shift
 	! has timeout || limit="timeout${nl}60"
 	# shellcheck disable=SC2016,SC2086 # the inner shells expand their own arguments
 	$limit find -H "$@" -maxdepth "$depth" \( -name .cache -o -name .git -o -name node_modules -o -path '*/go/pkg' \
-		-o -name 'overlay*' -o -path /var/lib/containerd -o -path /var/lib/kubelet -o -path /var/lib/dpkg \) -prune -o \
+		-o -path /var/lib/containerd -o -path /var/lib/kubelet -o -path /var/lib/dpkg -o -name io.containerd.snapshotter.v1.overlayfs \
+		-o -type d \( -name overlay -o -name overlay2 \) -exec sh -c '[ -d "$1/l" ]' sh {} \; \) -prune -o \
 		-type l -exec sh -c 'n=$1; shift;
 			for l; do [ ! -e "$l" ] || printf "T %s\n" "$l"; done
 			ls -ld -- "$@" | sed -n "s/.* -> //p" | grep -qF -e "$n" || exit 0

@@ -30,7 +30,7 @@ build() { mkdir -p "$P/build-$1"; cp /bin/sh "$P/build-$1/etcd"; }
 
 func TestRemoveKeepsWhatIsNeeded(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "site")
-	q := programsIn(t, dir, `for b in own free script variable unit link runs files comment twin notes late foreign linked service; do build $b; done
+	q := programsIn(t, dir, `for b in own free script variable unit link runs files comment twin notes late foreign linked service net named layer; do build $b; done
 mkdir -p other/programs-d/build-twin pid.theseus-kept/20270101T000000.000 other/pid.theseus-kept
 cp /bin/sh pid.theseus-kept/20270101T000000.000/etcd
 echo "{\"binary\":\"$P/build-free/etcd\"}" >pid.theseus-kept/route.json
@@ -42,6 +42,9 @@ echo "we have copied $P/build-notes/etcd" >other/notes.txt
 ln -s ../programs-c/build-link/etcd other/etcd
 mkdir -p ../elsewhere/sv other/service; ln -s ../../elsewhere/y.service other; ln -s ../../../elsewhere/sv other/service
 echo "ExecStart=$P/build-linked/etcd" >../elsewhere/y.service; echo "exec $P/build-service/etcd" >../elsewhere/sv/run
+mkdir -p overlay-net overlay engine/overlay2/l engine/overlay2/1
+echo "exec $P/build-net/etcd" >overlay-net/start.sh; echo "exec $P/build-named/etcd" >overlay/start.sh
+echo "exec $P/build-layer/etcd" >engine/overlay2/1/start.sh
 echo data >"$P/build-files/db"`)
 	running := exec.CommandContext(t.Context(), filepath.Join(dir, "programs-c/build-runs/etcd"), "-c", "read x")
 	running.Args[0] = "sh"
@@ -61,7 +64,7 @@ echo data >"$P/build-files/db"`)
 	ps.Remove(t.Context())
 	needed := map[string]string{"own": "m1", "script": "other/start", "variable": "other/vars", "unit": "x.service",
 		"link": "other/etcd is a link", "runs": "runs it", "files": "db is not a program", "late": "late.sh", "foreign": "route.json",
-		"linked": "elsewhere/y.service", "service": "elsewhere/sv/run"}
+		"linked": "elsewhere/y.service", "service": "elsewhere/sv/run", "net": "overlay-net/start.sh", "named": "overlay/start.sh"}
 	for _, p := range ps.All {
 		why, stays := needed[strings.TrimPrefix(filepath.Base(p.Path), "build-")]
 		_, err := os.Stat(p.Path)
@@ -69,7 +72,7 @@ echo data >"$P/build-files/db"`)
 			t.Errorf("%+v: want %q: %v", p, why, err)
 		}
 	}
-	if _, err := os.Stat(filepath.Join(dir, "pid.theseus-kept/route.json")); err != nil || len(ps.All) != 16 {
+	if _, err := os.Stat(filepath.Join(dir, "pid.theseus-kept/route.json")); err != nil || len(ps.All) != 19 {
 		t.Errorf("%d programs: %v", len(ps.All), err)
 	}
 }
