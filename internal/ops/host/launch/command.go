@@ -20,10 +20,12 @@ func ReadCommand(argv []string, from Launch, files ScriptFiles) (Launch, error) 
 // commandReader is the state that a command line shares with all the scripts that it runs.
 type commandReader struct {
 	files         ScriptFiles
-	scripts       int      // read so far
-	functionCalls int      // followed so far
-	printed       int      // files that $(cat FILE) has read so far
-	written       []string // the targets of redirections
+	scripts       int // read so far
+	functionCalls int // followed so far
+	printed       int // files that $(cat FILE) has read so far
+	written       writtenFiles
+	callers       []string // the functions, and in a survey the scripts, that are being followed
+	survey        *survey  // nil if one start is sought
 }
 
 func (r *commandReader) command(argv []string, l Launch) (Launch, error) {
@@ -70,6 +72,7 @@ func (r *commandReader) command(argv []string, l Launch) (Launch, error) {
 	call := CallOf(program, argv[1:len(argv)-len(l.Args)])
 	call.Renamed = l.Call.Renamed
 	l.Call = call
+	l.Config = r.writtenConfig(l)
 	if len(l.Args) > 0 && !isFlag(l.Args[0]) && !IsMember(program) {
 		return l, hiddenBy(program)
 	}
@@ -128,8 +131,11 @@ func (r *commandReader) shell(shell string, args []string, l Launch) (Launch, er
 }
 
 func (r *commandReader) read(file string) ([]byte, error) {
-	if strings.Contains(file, Unknown) {
+	if strings.Contains(file, Unknown) || r.files.Read == nil {
 		return nil, errScript
+	}
+	if text, ok := r.writtenText(file); ok && r.survey != nil {
+		return []byte(text), nil
 	}
 	return r.files.Read(file)
 }

@@ -4,7 +4,7 @@
 // [ReadCommand] and [ReadScript] answer the whole question. They follow a command through wrappers, shells and
 // scripts, and return a [Launch]: the member's own program, arguments, variables, directory and user. A part that only
 // running a script would tell is [Unknown], never a guess. If not even the start can be found, the error matches
-// [ErrOpaque].
+// [ErrOpaque]. [Survey] is for a file that may start any number of members, or none, and lists them all.
 //
 // The readers of the single formats judge nothing. A result that comes from a text has its line, counted from 1. One
 // that comes from a list of arguments has its index, by which the caller finds the line.

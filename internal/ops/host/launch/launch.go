@@ -19,7 +19,13 @@ type Launch struct {
 	Call    Call
 	Forked  bool     // a script starts it without exec, so a signal to that script does not reach it
 	Deletes []string // what a script always removes first, with rm -r
+	// Config is the text that a script first writes to the member's configuration file, or "". A filter such as sed or
+	// envsubst is taken to pass on its template.
+	Config string
 }
+
+// Settings returns those of l. They include a configuration file only if a script writes it.
+func (l Launch) Settings() setting.Member { return setting.ReadAll(l.Args, l.Env, l.Config) }
 
 // Unknown stands for text that only running a script would tell, such as a command's output.
 const Unknown = "$(?)"
@@ -32,6 +38,21 @@ var ComputedPart = lazy.Regexp(`\$\([^)]*\)`)
 
 // Computed reports whether a part of text is known only when the member starts.
 func Computed(text string) bool { return ComputedPart().MatchString(text) }
+
+// MayBe reports whether a text, which may have [Unknown] parts, can turn out to be value.
+func MayBe(text, value string) bool {
+	parts := strings.Split(text, Unknown)
+	rest, ok := strings.CutPrefix(value, parts[0])
+	if len(parts) == 1 {
+		return ok && rest == ""
+	}
+	for _, part := range parts[1 : len(parts)-1] {
+		if ok {
+			_, rest, ok = strings.Cut(rest, part)
+		}
+	}
+	return ok && strings.HasSuffix(rest, parts[len(parts)-1])
+}
 
 // ErrOpaque matches the error for a definition that does not show how it starts the member.
 var ErrOpaque = errors.New("the definition does not show how the member starts")

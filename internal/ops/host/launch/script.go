@@ -38,13 +38,44 @@ type ScriptFiles struct {
 	ToEngine bool
 }
 
+// Cached returns files that ask the host each question once. They are not safe for concurrent use.
+func (f ScriptFiles) Cached() ScriptFiles {
+	type answer struct {
+		text     string
+		isScript bool
+		err      error
+	}
+	answers := map[string]answer{}
+	once := func(ask func() answer, question ...string) answer {
+		key := strings.Join(question, "\x00")
+		if _, ok := answers[key]; !ok {
+			answers[key] = ask()
+		}
+		return answers[key]
+	}
+	cached := f
+	cached.Read = func(file string) ([]byte, error) {
+		a := once(func() answer { text, err := f.Read(file); return answer{text: string(text), err: err} }, "read", file)
+		return []byte(a.text), a.err
+	}
+	cached.Find = func(name string, l Launch) (string, bool) {
+		a := once(func() (a answer) { a.text, a.isScript = f.Find(name, l); return a }, "find", name, l.Dir, l.Env["PATH"])
+		return a.text, a.isScript
+	}
+	cached.Run = func(argv ...string) (string, error) {
+		a := once(func() (a answer) { a.text, a.err = f.Run(argv...); return a }, append([]string{"run"}, argv...)...)
+		return a.text, a.err
+	}
+	return cached
+}
+
 // errScript is the error for a script that does not show how it starts the member.
 var errScript = Opaque(errors.New(
 	"cannot tell how the script starts the member: start the program in one place, with exec and its flags"))
 
 // ReadScript tells how a shell or execline script that is started as from would start the member.
 // It runs nothing: an operator's script may do anything. It follows assignments, cd, sourced files
-// and the usual wrappers, such as env and chpst. What depends on a condition is [Unknown].
+// and the usual wrappers, such as env and chpst. What depends on a condition that it cannot decide is [Unknown].
 func ReadScript(text string, from Launch, files ScriptFiles) (Launch, error) {
 	return (&commandReader{files: files}).follow("", text, nil, from)
 }
@@ -53,9 +84,9 @@ func ReadScript(text string, from Launch, files ScriptFiles) (Launch, error) {
 // positional parameters.
 func (c *commandReader) follow(shell, text string, args []string, from Launch) (Launch, error) {
 	r := &scriptReader{
-		commandReader: c, interpreter: cmp.Or(shell, interpreterOf(text)), dir: from.Dir, user: from.User,
-		deletes: slices.Clone(from.Deletes),
-		vars:    scriptVars{}, functions: map[string]*syntax.Stmt{}, found: map[*syntax.CallExpr]Launch{},
+		commandReader: c, interpreter: cmp.Or(shell, interpreterOf(text)), user: from.User,
+		shellState: shellState{dir: from.Dir, vars: scriptVars{}}, deletes: slices.Clone(from.Deletes),
+		functions: map[string]*syntax.Stmt{}, found: map[*syntax.CallExpr]Launch{}, frame: &frame{},
 	}
 	for name, value := range from.Env {
 		r.set(name, value, true)
@@ -68,10 +99,11 @@ func (c *commandReader) follow(shell, text string, args []string, from Launch) (
 		r.execline = true
 		text = "exec " + strings.ReplaceAll(Comments().ReplaceAllString(text, ""), "\n", " ")
 	}
+	before := c.startCount()
 	r.script(text, true)
-	if len(r.found) == 0 { // a function may be called by a computed name
+	if len(r.found) == 0 && c.startCount() == before { // a function may be called by a computed name
 		for _, name := range slices.Sorted(maps.Keys(r.functions)) {
-			r.callFunction([]string{name, Unknown})
+			r.either(way{run: func() { r.callFunction([]string{name, Unknown}, true) }}, way{})
 		}
 	}
 	if r.err == nil && len(r.found) != 1 {
@@ -93,17 +125,21 @@ func interpreterOf(text string) string {
 }
 
 // scriptReader follows a script. Its methods take sure, which is false for a statement that may
-// not be run.
+// run more than once.
 type scriptReader struct {
 	*commandReader
+	shellState
 	interpreter string
-	vars        scriptVars
 	functions   map[string]*syntax.Stmt // without those that are being followed
-	dir, user   string
+	frame       *frame
+	user        string
 	execline    bool
 	deletes     []string
 	exportAll   bool // set -a
-	loops       int  // how many for loops enclose the statement
+	branches    int  // how many branches and functions enclose the statement
+	loops       int  // how many for loops do
+	streams     streams
+	probed      string // the file on whose existence the statement depends
 	found       map[*syntax.CallExpr]Launch
 	err         error
 }
@@ -121,15 +157,24 @@ func (r *scriptReader) script(text string, sure bool) {
 	if startsInSubstitution(file) {
 		r.err = errScript
 	}
-	for _, s := range file.Stmts {
+	r.noteDefaults(file)
+	r.statements(file.Stmts, sure)
+}
+
+func (r *scriptReader) statements(all []*syntax.Stmt, sure bool) {
+	for _, s := range all {
 		r.statement(s, sure)
 	}
 }
 
 func (r *scriptReader) statement(s *syntax.Stmt, sure bool) {
 	before := len(r.found)
-	r.compound(s.Cmd, sure)
-	r.noteWrites(s)
+	run := func() { r.redirected(s.Redirs, func() { r.compound(s.Cmd, sure) }) }
+	if s.Background {
+		r.subshell(run)
+	} else {
+		run()
+	}
 	if s.Background && r.loops > 0 && len(r.found) > before {
 		r.err = errScript // one line starts several members
 	}
@@ -155,20 +200,28 @@ func (r *scriptReader) compound(command syntax.Command, sure bool) {
 			r.forgetNamesIn(c.Loop)
 		}
 		r.loops++
-		r.compound(&syntax.Block{Stmts: c.Do}, false)
+		r.perhaps(false, c.Do...)
 		r.loops--
+	case *syntax.WhileClause:
+		defer r.keepProbed()()
+		r.perhaps(false, c.Cond...)
+		ends := r.truthOf(c.Cond, nil).negated(!c.Until)
+		r.either(way{func() { r.statements(c.Do, false) }, ends == yes}, way{})
+	case *syntax.Block:
+		r.statements(c.Stmts, sure)
+	case *syntax.Subshell:
+		r.subshell(func() { r.statements(c.Stmts, sure) })
+	case *syntax.IfClause:
+		r.ifClause(c, sure)
+	case *syntax.CaseClause:
+		r.caseClause(c, sure)
 	case *syntax.BinaryCmd:
-		r.statement(c.X, sure)
-		r.statement(c.Y, sure && c.Op == syntax.AndStmt && (calls(c.X, "cd") || sourcesIfThere(c.X, c.Y)))
+		r.binary(c, sure)
 	default:
-		if i, ok := c.(*syntax.IfClause); ok && i.Else == nil && len(i.Cond) == 1 && len(i.Then) == 1 && sourcesIfThere(i.Cond[0], i.Then[0]) {
-			r.statement(i.Then[0], sure)
-			return
-		}
 		syntax.Walk(c, func(n syntax.Node) bool {
 			inner, ok := n.(*syntax.Stmt)
 			if ok {
-				r.statement(inner, false)
+				r.perhaps(false, inner)
 			}
 			return !ok
 		})
@@ -181,14 +234,8 @@ func calls(s *syntax.Stmt, commands ...string) bool {
 	return ok && !s.Negated && len(c.Args) > 0 && slices.Contains(commands, Constant(c.Args[0]))
 }
 
-// sourcesIfThere recognizes "[ -r FILE ] && . FILE".
-func sourcesIfThere(test, then *syntax.Stmt) bool {
-	c, ok := test.Cmd.(*syntax.CallExpr)
-	return ok && calls(test, "[", "test") && len(c.Args) > 2 && len(c.Args) < 5 &&
-		slices.Contains([]string{"-e", "-f", "-r", "-s"}, Constant(c.Args[1])) && calls(then, ".", "source")
-}
-
 func (r *scriptReader) call(c *syntax.CallExpr, sure bool) {
+	r.surveySubstitutions(c)
 	if len(c.Args) == 0 {
 		for _, a := range c.Assigns {
 			r.assign(a, false, sure)
@@ -196,22 +243,33 @@ func (r *scriptReader) call(c *syntax.CallExpr, sure bool) {
 		return
 	}
 	argv := r.fields(c.Args)
-	switch {
-	case len(argv) == 0:
-	case r.functions[argv[0]] != nil:
+	if len(argv) == 0 {
+		return
+	}
+	if r.functions[argv[0]] != nil {
 		for _, a := range c.Assigns {
-			r.assign(a, true, false)
+			r.assign(a, true, sure)
 		}
-		r.callFunction(argv)
-	case sure && path.Base(argv[0]) == "rm":
+		r.callFunction(argv, sure)
+		for _, a := range c.Assigns { // shells differ in whether they keep it
+			r.forget(a.Name.Value)
+		}
+		return
+	}
+	r.noteOutput(argv)
+	switch {
+	case r.branches == 0 && path.Base(argv[0]) == "rm":
 		r.remove(argv[1:])
+	case r.survey != nil:
+		r.surveyCommand(argv, r.launchOf(c))
+		r.builtin(argv, sure)
 	case !r.member(c, argv):
 		r.builtin(argv, sure)
 	}
 }
 
-// callFunction follows a function with the variables that it has at the call. It may return at any point.
-func (r *scriptReader) callFunction(argv []string) {
+// callFunction follows a function with the variables that it has at the call.
+func (r *scriptReader) callFunction(argv []string, sure bool) {
 	if r.functionCalls++; r.functionCalls > maxFunctionCalls {
 		r.err = errScript
 		return
@@ -220,7 +278,11 @@ func (r *scriptReader) callFunction(argv []string) {
 	outer := r.vars["@"].List
 	delete(r.functions, argv[0])
 	r.setParameters(argv[1:], true)
-	r.statement(body, false)
+	r.branches++
+	r.callers = append(r.callers, argv[0])
+	r.inFrame(scriptVars{}, func() { r.statement(body, sure) })
+	r.callers = r.callers[:len(r.callers)-1]
+	r.branches--
 	r.setParameters(outer, true)
 	r.functions[argv[0]] = body
 }
@@ -268,18 +330,30 @@ func (r *scriptReader) builtin(argv []string, sure bool) {
 				r.set(name, Unknown, true)
 			}
 		}
+	case "return":
+		r.frame.returns = append(r.frame.returns, r.shellState.clone())
 	case "eval":
-		r.err = errScript
-	case ".", "source":
-		text, err := r.read(From(r.dir)(words[1]))
-		if err == nil {
-			outer := r.vars["BASH_SOURCE"]
-			r.vars["BASH_SOURCE"] = textVariable(words[1])
-			r.script(string(text), sure)
-			r.vars["BASH_SOURCE"] = outer
-		} else if !errors.Is(err, fs.ErrNotExist) {
-			r.err = err
+		if r.err = errScript; r.survey != nil {
+			r.script(strings.Join(argv[1:], " "), sure)
 		}
+	case ".", "source":
+		r.source(words[1], sure)
+	}
+}
+
+func (r *scriptReader) source(name string, sure bool) {
+	file := From(r.dir)(name)
+	if r.survey != nil && isInitLibrary(file) {
+		return
+	}
+	text, err := r.read(file)
+	if err == nil {
+		outer := r.vars["BASH_SOURCE"]
+		r.vars["BASH_SOURCE"] = textVariable(name)
+		r.inFrame(nil, func() { r.script(string(text), sure) })
+		r.vars["BASH_SOURCE"] = outer
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		r.err = err
 	}
 }
 
@@ -314,18 +388,7 @@ func (r *scriptReader) member(c *syntax.CallExpr, argv []string) bool {
 	if (!named && argv[0] != "exec") || slices.Contains(argv, "--version") {
 		return false
 	}
-	l := Launch{Env: map[string]string{}, Dir: r.dir, User: r.user, Deletes: r.deletes}
-	outer := maps.Clone(r.vars)
-	for _, a := range c.Assigns {
-		r.assign(a, true, true)
-	}
-	for name, v := range r.vars {
-		if v.Exported {
-			l.Env[name] = v.Str
-		}
-	}
-	r.vars = outer
-	l, err := r.command(argv, l)
+	l, err := r.command(argv, r.launchOf(c))
 	started := append([]string{l.Call.Path()}, l.Args...)
 	switch {
 	case err != nil && (named || !errors.Is(err, ErrOpaque)):
@@ -339,6 +402,22 @@ func (r *scriptReader) member(c *syntax.CallExpr, argv []string) bool {
 		r.found[c] = l
 	}
 	return true
+}
+
+// launchOf returns the variables, the directory and the user with which c would start a program.
+func (r *scriptReader) launchOf(c *syntax.CallExpr) Launch {
+	l := Launch{Env: map[string]string{}, Dir: r.dir, User: r.user, Deletes: r.deletes}
+	outer := maps.Clone(r.vars)
+	for _, a := range c.Assigns {
+		r.assign(a, true, true)
+	}
+	for name, v := range r.vars {
+		if v.Exported {
+			l.Env[name] = v.Str
+		}
+	}
+	r.vars = outer
+	return l
 }
 
 // Comments matches the lines of a script that hold only a comment.

@@ -40,7 +40,14 @@ var scripts = map[string]string{
 	`f() { f; f; }; f`:                                                                           ``,
 	`if x; then echo $(etcd --name a); else etcd --name b; fi`:                                   ``,
 	`V=$(etcd --version); etcd`:                                                                  `[]  /sv `,
-	`exec /opt/start`:                                                                            ``,
+	`case "$1" in "") N=a; etcd --name $N;; *) N=b;; esac`:                                       `["--name" "a"]  /sv `,
+	`if [ -z "$N" ]; then N=a; fi; [[ $N == b ]] && N=c; etcd --name $N`:                         `["--name" "a"]  /sv `,
+	`O="--name a"; if tls; then O="$O --auto-tls"; fi; etcd $O`:                                  `["--name" "a" "$(?)"]  /sv `,
+	`f() { N=a; x && return; N=b; }; f; etcd --name $N`:                                          `["--name" "$(?)"]  /sv `,
+	`N=a; f() { local N=b; D=d; }; f; (N=c; cd /); etcd --name $N$D`:                             `["--name" "ad"]  /sv `,
+	`mkdir -p d && cd d && N=a && exec etcd --name $N`:                                           `["--name" "a"]  /sv/d `,
+	`if [ -f none ]; then . ./none; else . ./conf; fi; etcd $OPTS`:                               `["--name" "a"]  /sv `,
+	`exec /opt/start`: ``,
 }
 
 func TestReadScript(t *testing.T) {

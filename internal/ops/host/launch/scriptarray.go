@@ -8,8 +8,8 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 )
 
-// This file follows Bash's arrays, in which scripts collect the member's flags. An array with one unknown element
-// is [Unknown] as a whole.
+// This file follows Bash's arrays, in which scripts collect the member's flags. An assignment with an unknown
+// element makes the array [Unknown] as a whole, except in a survey.
 
 func (r *scriptReader) isArray(name string) bool { return r.vars[name].Kind == expand.Indexed }
 
@@ -31,11 +31,21 @@ func (r *scriptReader) assignArray(a *syntax.Assign) {
 			list = append(list, r.fields([]*syntax.Word{element.Value})...)
 		}
 	}
-	if all := strings.Join(list, " "); strings.Contains(all, Unknown) || len(all) > maxValueBytes {
+	all := strings.Join(list, " ")
+	if (strings.Contains(all, Unknown) && r.survey == nil) || len(all) > maxValueBytes {
 		r.set(name, Unknown, false)
 		return
 	}
-	r.vars[name] = expand.Variable{Set: true, Kind: expand.Indexed, List: list}
+	r.vars[name] = arrayVariable(list)
+}
+
+// arrayVariable returns an array. Its text is only for usesUnknown.
+func arrayVariable(list []string) expand.Variable {
+	v := expand.Variable{Set: true, Kind: expand.Indexed, List: list}
+	if slices.ContainsFunc(list, Computed) {
+		v.Str = Unknown
+	}
+	return v
 }
 
 // declareArray follows an argument of "declare -a". Bash parses a quoted value such as "($(cat FILE))" once more.

@@ -30,7 +30,7 @@ func TestFlagsFromFilesAndArrays(t *testing.T) {
 		`declare -a A=(--name "a b")` + array:          "--name|a b",
 		`declare -a A; A+=(--debug)` + array:           "--debug",
 		`A=(--name=a); A+=(--debug)` + array:           "--name=a|--debug",
-		`A=(--name=a); if x; then A+=(-x); fi` + array: "?",
+		`A=(--name=a); if x; then A+=(-x); fi` + array: "--name=a|?",
 		`A=(--name=$(settings))` + array:               "?",
 		`A=(--name=a -x); unset 'A[1]'` + array:        "?",
 		`A=(--name=a -x); A[1]=-y` + array:             "?",

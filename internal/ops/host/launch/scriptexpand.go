@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"maps"
 	"path"
 	"slices"
 	"strconv"
@@ -152,7 +151,7 @@ func startsInSubstitution(file *syntax.File) (starts bool) {
 // settings. That of any other is [Unknown].
 func (r *scriptReader) substitute(c *syntax.CmdSubst) string {
 	inner := *r // a subshell
-	inner.vars = maps.Clone(r.vars)
+	inner.shellState, inner.streams = r.shellState.clone(), streams{}
 	stmts := c.Stmts
 	if len(stmts) == 1 {
 		if both, ok := stmts[0].Cmd.(*syntax.BinaryCmd); ok && both.Op == syntax.AndStmt {
@@ -203,7 +202,7 @@ func (r *scriptReader) output(argv []string) string {
 // contents returns the text of a plain file of the host, unless the script has written it.
 func (r *scriptReader) contents(file string) string {
 	r.printed++
-	if r.printed > maxScriptFiles || slices.Contains(r.written, file) {
+	if r.printed > maxScriptFiles || r.written[path.Clean(file)] != nil {
 		return Unknown
 	}
 	// Devices, pipes and the files in /proc have no size.
@@ -216,15 +215,6 @@ func (r *scriptReader) contents(file string) string {
 		return Unknown
 	}
 	return string(text)
-}
-
-// noteWrites records the files into which a statement redirects its output.
-func (r *scriptReader) noteWrites(s *syntax.Stmt) {
-	for _, to := range s.Redirs {
-		if strings.Contains(to.Op.String(), ">") && len(r.written) < maxFunctionCalls {
-			r.written = lists.AppendNew(r.written, From(r.dir)(r.literal(to.Word)))
-		}
-	}
 }
 
 // ask returns the line that one of the reader's own queries prints on the host, or [Unknown].

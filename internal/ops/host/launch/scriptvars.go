@@ -41,7 +41,7 @@ func (r *scriptReader) Get(name string) expand.Variable {
 	case name == "HOSTNAME": // Bash sets it and dash does not, and sh may be either
 		r.vars[name] = textVariable(r.ask("env", "-u", name, r.interpreter, "-c", `echo "$HOSTNAME"`))
 		return r.vars[name]
-	case implicit().MatchString(name), r.vars[AnyVariable].Set && variableName().MatchString(name):
+	case implicit().MatchString(name), (r.vars[AnyVariable].Set || r.mayInherit(name)) && variableName().MatchString(name):
 		return textVariable(Unknown)
 	}
 	return v
@@ -122,11 +122,13 @@ func (r *scriptReader) declare(c *syntax.DeclClause, sure bool) {
 	export := c.Variant.Value == "export"
 	arrays := sure && !export && len(c.Args) == 2 && c.Args[0].Name == nil && Constant(c.Args[0].Value) == "-a"
 	if arrays && c.Args[1].Name != nil {
+		r.declareLocal(c, c.Args[1])
 		r.declareArray(c.Args[1])
 		return
 	}
 	for _, a := range c.Args {
 		if a.Name != nil {
+			r.declareLocal(c, a)
 			r.assign(a, export, sure)
 			continue
 		}
@@ -145,6 +147,22 @@ func (r *scriptReader) declare(c *syntax.DeclClause, sure bool) {
 				r.set(name, r.Get(name).Str, export)
 			}
 		}
+	}
+}
+
+// declareLocal notes a variable that ends with its function.
+func (r *scriptReader) declareLocal(c *syntax.DeclClause, a *syntax.Assign) {
+	name := a.Name.Value
+	_, again := r.frame.outer[name]
+	if r.frame.outer == nil || again || c.Variant.Value == "export" || c.Variant.Value == "readonly" {
+		return
+	}
+	r.frame.outer[name] = r.vars[name]
+	if c.Variant.Value != "local" { // it may have the option -g
+		r.frame.outer[name] = textVariable(Unknown)
+	}
+	if a.Naked && r.vars[name].Set { // dash keeps the value, and Bash does not
+		r.forget(name)
 	}
 }
 

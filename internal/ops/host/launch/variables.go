@@ -25,7 +25,7 @@ type Marks struct {
 
 // NewVariables returns the variables of a script that inherits at least those in env.
 func NewVariables(env map[string]string, marks Marks) *Variables {
-	v := &Variables{scriptReader{commandReader: &commandReader{}, vars: scriptVars{}}, marks}
+	v := &Variables{scriptReader{commandReader: &commandReader{}, shellState: shellState{vars: scriptVars{}}}, marks}
 	for name, value := range env {
 		v.reader.set(name, value, false)
 	}
