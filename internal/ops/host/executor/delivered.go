@@ -14,6 +14,7 @@ import (
 
 	"theseus/internal/base/lazy"
 	"theseus/internal/base/lists"
+	"theseus/internal/ops/host/launch"
 )
 
 // EtcdName is the file name under which etcd is installed.
@@ -61,7 +62,9 @@ type Neighbors struct {
 	Members bool     // it has other members, which may be stopped and use the same program
 	Builds  []string // the directories of the copies of etcd that upgrades have made there
 	First   string   // the member's binary before the upgrade, if that is known
-	Shared  []string // the binaries with which scripts start other members
+	// Shared are the programs with which scripts may start other members: paths, which may be computed, and names that
+	// the PATH does not have.
+	Shared []string
 }
 
 // UnitDirectories are where operators and packages put systemd's units, the strongest first.
@@ -110,14 +113,33 @@ func (s *Host) obstacle(ctx context.Context, own string, n Neighbors, ofFile fun
 	if obstacle, err := ofFile(); obstacle != "" || err != nil {
 		return obstacle, err
 	}
-	if n.Members || strings.Contains(s.Spec.Unit, "@") || slices.Contains(n.Shared, own) {
-		return "may be that of another member", nil
+	if n.Members || strings.Contains(s.Spec.Unit, "@") {
+		return ofAnother, nil
+	}
+	if shared, err := s.mayBeAny(ctx, own, n.Shared); shared || err != nil {
+		return ofAnother, err
 	}
 	user, err := s.otherService(ctx, own)
 	if user == "" {
 		return "", err
 	}
 	return "may be started by " + user, nil
+}
+
+const ofAnother = "may be that of another member"
+
+// mayBeAny reports whether one of the programs of [launch.Survey] may be a file, also through a link.
+func (s *Host) mayBeAny(ctx context.Context, file string, programs []string) (bool, error) {
+	byText := func(p string) bool { return launch.MayBe(p, file) || p == path.Base(file) }
+	if found := slices.ContainsFunc(programs, byText); found || len(programs) == 0 {
+		return found, nil
+	}
+	const script = `f=$1; shift; for p; do [ ! "$p" -ef "$f" ] || echo "$p"; done`
+	out, err := s.Script(ctx, script, append([]string{file}, programs...)...)
+	if err != nil {
+		return false, fmt.Errorf("look for other users of %s: %w", file, err)
+	}
+	return out != "", nil
 }
 
 // otherService returns a file of another service that names a program or cannot be read, or "". It searches files,
@@ -136,13 +158,35 @@ func (s *Host) otherService(ctx context.Context, program string) (string, error)
 		places = append(places, linesOf(out)...)
 	}
 	unit := strings.TrimSuffix(s.Spec.Unit, ".service") + ".service"
+	return s.userAmong(ctx, program, unit, places)
+}
+
+// userAmong is otherService for the files at or below some paths. unit is the member's own.
+func (s *Host) userAmong(ctx context.Context, program, unit string, places []string) (string, error) {
 	out, err := s.Script(ctx, deliveredScript(), append([]string{"users", program, unit}, places...)...)
 	if err != nil {
 		return "", fmt.Errorf("look for other users of %s: %w", program, err)
 	}
-	return lists.First(linesOf(out), func(file string) bool {
-		return path.Base(file) != unit && path.Base(path.Dir(file)) != unit+".d" && path.Base(file) != s.Spec.Service
-	}), nil
+	files := s.ScriptFiles(ctx).Cached()
+	for _, line := range linesOf(out) {
+		file, onlyMentions := strings.CutPrefix(line, "? ")
+		if path.Base(file) == unit || path.Base(path.Dir(file)) == unit+".d" || path.Base(file) == s.Spec.Service {
+			continue
+		}
+		if !onlyMentions {
+			return file, nil
+		}
+		text, err := files.Read(file)
+		if err != nil {
+			return "", fmt.Errorf("look for other users of %s: %w", program, err)
+		}
+		by := launch.Caller{Dir: path.Dir(file), Open: true}
+		starts := launch.Survey(file, launch.FormatOf(file, string(text), false), string(text), by, files)
+		if uses, err := s.mayBeAny(ctx, program, lists.Map(starts, func(s launch.Start) string { return s.Call.Program })); uses || err != nil {
+			return file, err
+		}
+	}
+	return "", nil
 }
 
 func linesOf(text string) []string {

@@ -73,18 +73,19 @@ unreadable() {
 }
 
 # Usage: users OWN PATH... Prints the files at or below the paths that name the program, also through a link, and those
-# that cannot be read. It follows links, such as those of "systemctl link". OWN is the name of the member's
-# unit, whose aliases do not count.
+# that cannot be read. It prints "? FILE" for each that mentions etcd, and so may find it in the PATH or compute its path.
+# It follows links, such as those of "systemctl link". OWN is the name of the member's unit, whose aliases do not count.
 users() {
 	own=$1
 	shift
 	find -L "$@" 2>/dev/null | while IFS= read -r user; do ! unreadable "$user" || echo "$user"; done
-	find -L "$@" -type f -exec grep -lsI /etcd -- {} + 2>/dev/null | while IFS= read -r user; do
+	find -L "$@" -type f -exec grep -lsI etcd -- {} + 2>/dev/null | while IFS= read -r user; do
 		case $user in *.service) for dir; do [ ! "$user" -ef "$dir/$own" ] || continue 2; done ;; esac
 		grep -vE '^[[:space:]]*([#;]|Condition|Assert)' -- "$user" | tr " \t\"'=" '[\n*]' | sed -n 's/^[-@+!:]*\(\/.*\/etcd\)$/\1/p' |
 			while IFS= read -r name; do
 				if [ "$name" = "$file" ] || [ "$name" -ef "$file" ]; then echo "$user" && break; fi
 			done
+		echo "? $user"
 	done
 }
 

@@ -106,8 +106,27 @@ func TestLinkedUnitMayUseTheProgram(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	out, err := NewHost(Spec{}).Script(t.Context(), deliveredScript(), "users", "/bin/etcd", "etcd.service", dir+"/units")
-	want := []string{dir + "/units/linked.service", dir + "/units/third.service.d/a.conf"}
-	if got := slices.Sorted(slices.Values(linesOf(out))); err != nil || !slices.Equal(got, want) {
+	linked, third := dir+"/units/linked.service", dir+"/units/third.service.d/a.conf"
+	if got := slices.Sorted(slices.Values(linesOf(out))); err != nil || !slices.Equal(got, []string{linked, third, "? " + linked, "? " + third}) {
 		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+func TestServiceMayFindOrComputeTheProgram(t *testing.T) {
+	dir := t.TempDir()
+	program := dir + "/etcd"
+	must(t, os.WriteFile(program, nil, 0o700))
+	must(t, os.Mkdir(dir+"/units", 0o700))
+	must(t, os.WriteFile(dir+"/start-etcd", []byte("#!/bin/sh\nexec \"$(dirname \"$0\")/etcd\"\n"), 0o700))
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	for command, uses := range map[string]bool{
+		"etcd --name b": true, "/bin/sh -c 'exec etcd'": true, "/usr/bin/env ${BIN}/etcd": true, dir + "/start-etcd": true,
+		"/other/etcd": false, "etcdctl snapshot save /backup/etcd.db": false, "/bin/apiserver --etcd-servers=a": false,
+	} {
+		must(t, os.WriteFile(dir+"/units/b.service", []byte("[Service]\nExecStart="+command+"\n"), 0o600))
+		user, err := NewHost(Spec{}).userAmong(t.Context(), program, "a.service", []string{dir + "/units"})
+		if err != nil || (user != "") != uses {
+			t.Errorf("%s: got %q, %v", command, user, err)
+		}
 	}
 }

@@ -128,6 +128,11 @@ var (
 		`(\r?\n[ \t]*|\A)((?:export[ \t]+)?)(NAME=` + textValue + `*)`,
 		textGap + `()(NAME=` + textValue + `*)`,
 	}
+	// A key of the configuration file is on a line of a here-document or a template, or in an argument of echo.
+	keyPatterns = []string{
+		`(\r?\n[ \t]*|\A)()(NAME:[^\r\n]*)`,
+		`(\r?\n[ \t]*|\\n|["'])()(NAME:[^\r\n"'\\]*)`,
+	}
 )
 
 // textPlace is where a setting seems to be written: text[gap:lead] is space, and text[word:end] the setting.
@@ -138,6 +143,8 @@ func placesOf(text, flag string, source setting.Source) (all []textPlace) {
 	if source == setting.FromVariable {
 		patterns = variablePatterns
 		name = setting.VariableOf(flag)
+	} else if source == setting.FromFile {
+		patterns = keyPatterns
 	}
 	if !strings.Contains(text, name) {
 		return nil
@@ -165,6 +172,10 @@ func variants(text string, e setting.Edit, now setting.Member) (all []string) {
 	word := "--" + e.Flag + "=" + quoteValue(e.Value)
 	if e.Source == setting.FromVariable {
 		word = setting.VariableOf(e.Flag) + "=" + quoteValue(e.Value)
+	} else if e.Source == setting.FromFile {
+		const first = "config-file: none\n"
+		file, _ := setting.Edits{e}.File([]byte(first)) // without it, no variant has the edit
+		word = strings.TrimSpace(strings.TrimPrefix(string(file), first))
 	}
 	if e.Unset || !e.Before.Unset {
 		for _, p := range placesOf(text, e.Flag, e.Source) {
@@ -210,6 +221,9 @@ func hasOwnComment(text string, p textPlace) bool {
 // takesNextWord reports whether written is not just one setting: it is a flag without its value, or a boolean flag
 // with the word after it.
 func takesNextWord(flag, written string) bool {
+	if strings.HasPrefix(written, flag+":") { // a key
+		return false
+	}
 	name, _, assigned := strings.Cut(written, "=")
 	twoWords := strings.ContainsAny(name, " \t")
 	if setting.IsBoolean(flag) {

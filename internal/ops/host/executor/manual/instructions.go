@@ -39,7 +39,9 @@ func (x *manual) Instructions(ctx context.Context, p executor.Program) (lines []
 			return nil, err
 		}
 		c.serve = len(executor.Words(version)) > 0
-		c.starts, _ = c.otherStarts(ctx, x.host, c.state, c.now.Dir, p.Binary) // likewise
+		starts := c.judge().Starts
+		_ = comparePrograms(ctx, x.host, starts, p.Binary) // likewise
+		c.starts = lists.Filter(starts, func(s Start) bool { return s.Other })
 		if snap := snapOf(c.spec.Unit); snap != "" {
 			c.ofSnap = snapHas(ctx, x.host, snap, p.Binary)
 		}
@@ -115,7 +117,7 @@ func (c change) imageEdits() (edits []string) {
 
 func (c change) binaryEdits() []string {
 	if len(c.starts) > 0 {
-		return lists.Map(c.starts, func(s Start) string { return s.Edit(c.to.Binary, c.serve) })
+		return lists.AppendNew(nil, lists.Map(c.starts, func(s Start) string { return s.Edit(c.to.Binary, c.serve) })...)
 	}
 	return []string{fmt.Sprintf("in %s, make the program %s; keep its flags and variables", c.where(), c.command())}
 }

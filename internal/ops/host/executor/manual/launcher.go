@@ -1,9 +1,11 @@
 package manual
 
 import (
+	"cmp"
 	"context"
 	_ "embed" // for launcher.sh
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strconv"
@@ -23,19 +25,31 @@ type launcher struct {
 	group, process string // its names under supervisord
 	config         string // that of supervisord, if its command line has one
 	files          []launchFile
+
+	member subject
+	host   launch.ScriptFiles
 }
 
-// launchFile is a file that mentions etcd or Theseus.
+// launchFile is a file that mentions etcd or Theseus, or that runs one which does.
 type launchFile struct {
 	name, text string
 	own        bool // the member's unit or one of its ancestors names it
 	near       bool // it is beside the member's data, or in its working directory
-	other      bool // it is a script that is seen to run something else than the member
+	executable bool
+}
+
+func (f launchFile) format() launch.Format {
+	return launch.FormatOf(f.name, f.text, f.executable || f.own)
 }
 
 // readLauncher searches the usual places. dir is the member's working directory, or empty. known are files that were
 // found to start the member earlier.
 func readLauncher(ctx context.Context, h *executor.Host, st executor.State, dir string, known ...string) (l launcher, err error) {
+	l.member, l.host = subject{State: st, dir: dir}, h.ScriptFiles(ctx).Cached()
+	if command := h.Spec.Command; len(command) > 0 && strings.Contains(command[launch.ProgramAt(command)], "/") {
+		l.member.site = path.Clean(launch.From(dir)(command[launch.ProgramAt(command)]))
+	}
+	l.member.path = path.Dir(cmp.Or(l.member.site, "/usr/local/bin/etcd")) // unless its process shows one
 	args := []string{"", h.Spec.Unit, "etcd|theseus"}
 	if st.PID != 0 {
 		args[0] = strconv.Itoa(st.PID)
@@ -45,7 +59,6 @@ func readLauncher(ctx context.Context, h *executor.Host, st executor.State, dir 
 	if err != nil {
 		return l, fmt.Errorf("look for what starts the member: %w", err)
 	}
-	names := slices.Clone(known)
 	l.files = lists.Map(known, func(name string) launchFile { return launchFile{name: name, own: true} })
 	for line := range strings.Lines(out) {
 		switch word, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " "); word {
@@ -54,94 +67,151 @@ func readLauncher(ctx context.Context, h *executor.Host, st executor.State, dir 
 		case "group":
 			l.group = value
 		case "process":
-			l.process = value
+			l.process, l.member.section = value, value
 		case "config":
 			l.config = value
+		case "path":
+			l.member.path = value
 		case "own", "near", "other":
-			if name := path.Clean(value); path.IsAbs(name) && !slices.Contains(names, name) {
-				names = append(names, name)
-				l.files = append(l.files, launchFile{name: name, own: word == "own", near: word == "near"})
-			}
+			mode, name, _ := strings.Cut(value, " ")
+			l.add(launchFile{name: path.Clean(name), own: word == "own", near: word == "near", executable: mode == "x"})
 		}
 	}
-	texts, err := h.ReadFiles(ctx, names...)
-	for i, name := range names {
-		f := &l.files[i]
-		f.text = texts[name]
-		f.other = !f.own && f.isScript() && len(f.starts(st, l.process)) > 0 && f.startsOther(st, dir, h.ScriptFiles(ctx))
+	texts, err := h.ReadFiles(ctx, lists.Map(l.files, func(f launchFile) string { return f.name })...)
+	for i, f := range l.files {
+		l.files[i].text = texts[f.name]
 	}
 	return l, err
 }
 
-// resolveScript prints, for each pair of a directory and a word after $1, whether the word names the program $1,
-// another binary, neither, or no file at all.
-const resolveScript = `want=$1; shift
-while [ $# -gt 0 ]; do
-	case $2 in /*) f=$2 ;; */*) f=$1/$2 ;; *) f=$(command -v -- "$2") ;; esac
-	if [ ! -e "$f" ]; then echo none; elif cmp -s -- "$f" "$want"; then echo same
-	elif [ -f "$f" ] && [ -x "$f" ] && [ "$(head -c 2 -- "$f")" != '#!' ]; then echo other; else echo neither; fi
-	shift 2
-done`
-
-// otherStarts returns the lines that start the member with another binary than want.
-func (l launcher) otherStarts(ctx context.Context, h *executor.Host, st executor.State, dir, want string) ([]Start, error) {
-	all, err := l.starts(ctx, h, st, dir, want)
-	return lists.Filter(all, func(s Start) bool { return s.Other }), err
-}
-
-// starts returns the lines that start the member, and compares their programs with want.
-func (l launcher) starts(ctx context.Context, h *executor.Host, st executor.State, dir, want string) ([]Start, error) {
-	var found []Start
-	args := []string{want}
-	for _, f := range l.files {
-		for _, s := range f.starts(st, l.process) {
-			found = append(found, s)
-			args = append(args, dir, s.Program)
-		}
+func (l *launcher) add(f launchFile) {
+	if path.IsAbs(f.name) && !slices.ContainsFunc(l.files, func(other launchFile) bool { return other.name == f.name }) {
+		l.files = append(l.files, f)
 	}
-	if len(found) == 0 {
-		return nil, nil
-	}
-	out, err := h.Script(ctx, resolveScript, args...)
-	verdicts := strings.Fields(out)
-	if err != nil || len(verdicts) != len(found) {
-		return nil, err
-	}
-	for i, s := range found {
-		// A path that is computed, or in the member's own PATH, can be judged only by its last element.
-		byName := verdicts[i] == "none" && s.called && (path.IsAbs(s.Program) || path.Base(s.Program) != path.Base(want))
-		found[i].Other = s.Program != want && (verdicts[i] == "other" || byName)
-		if strings.Contains(s.Program, "/") {
-			found[i].Path = launch.From(dir)(s.Program)
-		}
-		found[i].Exists = verdicts[i] == "other" || verdicts[i] == "same"
-	}
-	return found, nil
 }
 
 // Launchers is what a host has to start a member.
 type Launchers struct {
 	Scripts []Script // those that are certain to start it
 	Starts  []Start  // the lines that appear to, in those scripts too
-	Shared  []string // the binaries with which any file starts other members
+	Shared  []string // the programs with which any file may start other members; see [executor.Neighbors]
 }
 
 // Search returns what would start the member with the state st, whose program is the wanted one. It searches only the
 // usual places and the known files, so an empty result proves nothing.
-func Search(ctx context.Context, h *executor.Host, st executor.State, known ...string) (found Launchers, err error) {
-	dir := workingDir(ctx, h, st)
-	l, err := readLauncher(ctx, h, st, dir, known...)
+func Search(ctx context.Context, h *executor.Host, st executor.State, known ...string) (Launchers, error) {
+	l, err := readLauncher(ctx, h, st, workingDir(ctx, h, st), known...)
 	if err != nil {
-		return found, err
+		return Launchers{}, err
 	}
-	for _, f := range l.files {
-		found.Shared = lists.AppendNew(found.Shared, f.sharedPrograms(st)...)
-		if s, ok := scriptOf(f, len(f.starts(st, l.process)) > 0, st, dir, h.ScriptFiles(ctx)); ok {
-			found.Scripts = append(found.Scripts, s)
+	found := l.judge()
+	return found, comparePrograms(ctx, h, found.Starts, st.Program.Binary)
+}
+
+// judge reads the files, and the scripts that they run.
+func (l launcher) judge() (found Launchers) {
+	l.files = slices.Clone(l.files)
+	readForOthers, called := executor.Texts{}, map[string]bool{}
+	generic := map[string][]string{} // the programs of the files that may start any member
+	for i := 0; i < len(l.files); i++ {
+		f := l.files[i]
+		script, isScript := scriptOf(f, l.member, l.host)
+		r := script.reading
+		if isScript {
+			found.Scripts = append(found.Scripts, script)
+		} else {
+			r = reading{f.name, f.format(), l.member.caller(f, true), l.host}
+			if f.own || f.near { // it may leave the variables to its caller
+				maps.Copy(r.by.Env, l.member.Env)
+			}
+		}
+		starts, texts := r.load(f.text)
+		for n, s := range starts {
+			match := l.member.match(s, f)
+			switch {
+			case match == possible:
+				generic[f.name] = append(generic[f.name], s.Call.Program)
+			case match == another, servesSeveral(s):
+				found.Shared = lists.AppendNew(found.Shared, s.Call.Program)
+				maps.Copy(readForOthers, texts)
+			}
+			if match >= likely {
+				found.addStart(r.line(texts, starts, n), l.member.program(s))
+			}
+			for _, name := range lists.Filter(s.Callers, path.IsAbs) {
+				called[name] = true
+				l.add(launchFile{name: name, text: texts[name], near: match >= likely, executable: true})
+			}
 		}
 	}
-	found.Starts, err = l.starts(ctx, h, st, dir, st.Program.Binary)
-	return found, err
+	for _, name := range slices.Sorted(maps.Keys(generic)) {
+		if !called[name] { // or else its callers have told
+			found.Shared = lists.AppendNew(found.Shared, generic[name]...)
+		}
+	}
+	found.Scripts = withOwnFiles(found.Scripts, readForOthers)
+	return found
+}
+
+func (found *Launchers) addStart(s Start, program string) {
+	if s.Program = program; path.IsAbs(program) && !launch.Computed(program) {
+		s.Path = program
+	}
+	same := func(other Start) bool {
+		return other.File == s.File && other.Line == s.Line && slices.Equal(other.Launch.Args, s.Launch.Args)
+	}
+	if !slices.ContainsFunc(found.Starts, same) {
+		found.Starts = append(found.Starts, s)
+	}
+}
+
+// withOwnFiles says which files of each script may be edited. Of two scripts of which one runs the other, it keeps
+// the one that has all the settings.
+func withOwnFiles(all []Script, readForOthers executor.Texts) []Script {
+	isScript := func(file string) bool { return slices.ContainsFunc(all, func(s Script) bool { return s.Path == file }) }
+	reads := func(outer, inner Script) bool {
+		_, reads := outer.Texts[inner.Path]
+		_, mutual := inner.Texts[outer.Path]
+		return reads && !mutual
+	}
+	kept := lists.Filter(all, func(s Script) bool {
+		return !slices.ContainsFunc(all, func(other Script) bool {
+			return (reads(s, other) && s.onlyCalls(other)) || (reads(other, s) && !other.onlyCalls(s))
+		})
+	})
+	for i, s := range kept {
+		kept[i].Own = lists.Filter(slices.Sorted(maps.Keys(s.Texts)), func(file string) bool {
+			_, shared := readForOthers[file]
+			return !shared && (isScript(file) || s.owns(file))
+		})
+	}
+	return kept
+}
+
+// resolveScript prints, for each file after $1, whether it is the program $1, another binary, neither, or no file at all.
+const resolveScript = `want=$1; shift
+for f; do
+	if [ ! -e "$f" ]; then echo none; elif cmp -s -- "$f" "$want"; then echo same
+	elif [ -f "$f" ] && [ -x "$f" ] && [ "$(head -c 2 -- "$f")" != '#!' ]; then echo other; else echo neither; fi
+done`
+
+// comparePrograms notes in each of starts whether its program is want.
+func comparePrograms(ctx context.Context, h *executor.Host, starts []Start, want string) error {
+	if len(starts) == 0 {
+		return nil
+	}
+	out, err := h.Script(ctx, resolveScript, append([]string{want}, lists.Map(starts, func(s Start) string { return s.Path })...)...)
+	if err != nil {
+		return fmt.Errorf("compare the programs of the member's launchers: %w", err)
+	}
+	for i, verdict := range strings.Fields(out) {
+		s := &starts[i]
+		// A program that is computed, or not in the PATH, can be judged only by its last element.
+		byName := verdict == "none" && (s.Path != "" || !launch.MayBe(path.Base(s.Program), path.Base(want)))
+		s.Other = s.Program != want && (verdict == "other" || byName)
+		s.Exists = verdict == "other" || verdict == "same"
+	}
+	return nil
 }
 
 // workingDir returns that of the member's process, or else that of its inventory entry.

@@ -7,19 +7,36 @@ pid=$1 unit=$2 pattern=$3
 shift 3
 words() { tr '\0' '\n' <"$1"; } 2>/dev/null
 
-# list WORD PATH...: the small text files at or in those paths that match the pattern. Links are resolved, so
-# that each file has one name.
+# matching WORD LIMIT ARGUMENT...: the small files that find selects with those arguments, and that match the pattern,
+# each after x if it is executable. Links are resolved, so that each file has one name.
+matching() {
+	word=$1 most=$2
+	shift 2
+	find "$@" -type f -size -128 ! -name '.*' ! -name '*~' ! -name '*.bak' ! -name '*.orig' ! -name '*.old' \
+		! -name '*.rpm*' ! -name '*.dpkg-*' ! -name '*.log' ! -name '*.out' ! -name '*.md' ! -name '*.txt' ! -name '*.json*' \
+		! -name '*theseus*' -exec grep -lE -- "$pattern" {} + 2>/dev/null | head -n "$most" |
+		while IFS= read -r found; do
+			mode=-
+			[ ! -x "$found" ] || mode=x
+			printf '%s %s %s\n' "$word" $mode "$(readlink -f -- "$found")"
+		done
+}
+
+# list WORD PATH...: those at or in the paths.
 list() {
 	word=$1
 	shift
-	find -L "$@" -maxdepth 1 -type f -size -128 ! -name '.*' ! -name '*~' ! -name '*.bak' ! -name '*.orig' \
-		! -name '*.old' ! -name '*.log' ! -name '*.out' ! -name '*.md' ! -name '*.txt' ! -name '*.json*' \
-		! -name '*theseus*' -exec grep -lE -- "$pattern" {} + 2>/dev/null | head -n 50 |
-		while IFS= read -r found; do printf '%s %s\n' "$word" "$(readlink -f -- "$found")"; done
+	matching "$word" 50 -L "$@" -maxdepth 1
+}
+
+# scripts DIRECTORY: the scripts up to three levels below it.
+scripts() {
+	matching other 100 -H "$1" -xdev -maxdepth 3 -mindepth 1 \( -name '.*' -o -name '*theseus-*' -o -path /var/lib/dpkg \) -prune -o \
+		\( -perm -100 -o -name '*.sh' \)
 }
 
 [ -z "$pid" ] || words "/proc/$pid/environ" |
-	sed -n 's/^SUPERVISOR_GROUP_NAME=/group /p; s/^SUPERVISOR_PROCESS_NAME=/process /p'
+	sed -n 's/^SUPERVISOR_GROUP_NAME=/group /p; s/^SUPERVISOR_PROCESS_NAME=/process /p; s/^PATH=/path /p'
 
 for depth in 1 2 3 4 5 6; do
 	pid=$(sed -n 's/^PPid:[^0-9]*//p' "/proc/$pid/status" 2>/dev/null)
@@ -50,6 +67,12 @@ if [ -n "$unit" ] && has systemctl; then
 	done
 fi
 for near; do list near "$near"; done # one by one, so that a crowded directory does not use up the limit
+list other /etc/init.d /etc/rc.d/init.d /usr/local/bin /usr/local/sbin /root /home/*
+for near; do # with its neighbors, unless anyone may write there
+	if [ -n "${near%/*}" ] && [ ! -k "${near%/*}" ]; then near=${near%/*}; fi
+	[ "$near" = / ] || [ -k "$near" ] || scripts "$near"
+done
+for place in /opt /srv /usr/local /etc /root /home; do scripts $place; done
+pattern=. # these may name only the start script
 list other /etc/supervisor /etc/supervisor/conf.d /etc/supervisord.conf /etc/supervisord.d /etc/monit/conf.d \
-	/etc/monit.d /etc/rc.local /etc/rc.d/rc.local /etc/init.d /etc/crontab /etc/cron.d /var/spool/cron \
-	/var/spool/cron/crontabs /usr/local/bin /usr/local/sbin /root /home/*
+	/etc/monit.d /etc/rc.local /etc/rc.d/rc.local /etc/crontab /etc/cron.d /var/spool/cron /var/spool/cron/crontabs

@@ -4,180 +4,155 @@ import (
 	"errors"
 	"maps"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
-	"theseus/internal/base/lazy"
-	"theseus/internal/base/lists"
 	"theseus/internal/base/shellquote"
 	"theseus/internal/etcd/setting"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/launch"
 )
 
-// Script is a shell script that starts one member and no other. Its methods write nothing.
+// Script is a shell script that starts one member and no other, perhaps in several places. Its methods write nothing.
 type Script struct {
 	Path    string
 	Texts   executor.Texts // of the script, and of the files that it reads
-	Own     []string       // those of them that name the member, so that no other member can use them
+	Own     []string       // those of them that no other member can use
 	Program string         // the path of the binary that it starts
 
-	dir   string // where it is assumed to be run
-	files launch.ScriptFiles
+	reading reading
+	member  subject
+	starts  []launch.Start // with Texts
 }
 
-// scriptOf returns f as a script that is certain to start the member with the state st, if it is one. named says that
-// a line of f names the member's program.
-func scriptOf(f launchFile, named bool, st executor.State, dir string, files launch.ScriptFiles) (Script, bool) {
-	if !named && (!f.isScript() || (!f.own && !f.near)) {
+// scriptOf returns f as a script that is certain to start the member, if it is one. A script that needs nothing from
+// its caller is read without arguments.
+func scriptOf(f launchFile, m subject, files launch.ScriptFiles) (Script, bool) {
+	if f.format() != launch.ShellScript {
 		return Script{}, false
 	}
-	s := Script{Path: f.name, Texts: executor.Texts{f.name: f.text}, dir: dir, files: files}
-	l, err := s.load()
-	if err != nil || !isLaunchOf(l, st, dir) {
-		return Script{}, false
-	}
-	s.Program = l.Call.Program
-	if !named { // it may take the program from a file that it sources, or only call the start script
-		if _, err := s.withProgram("/other/etcd"); err != nil || !serverName().MatchString(path.Base(s.Program)) {
-			return Script{}, false
+	for _, open := range []bool{false, true} {
+		s := Script{Path: f.name, member: m, reading: reading{f.name, launch.ShellScript, m.caller(f, open), files}}
+		if s.starts, s.Texts = s.reading.load(f.text); len(s.starts) == 0 {
+			continue
+		}
+		s.Program = m.program(s.starts[0])
+		differs := func(start launch.Start) bool {
+			return m.match(start, f) != certain || m.program(start) != s.Program || start.Call.Serve || start.Looped
+		}
+		if path.IsAbs(s.Program) && !launch.Computed(s.Program) && !slices.ContainsFunc(s.starts, differs) {
+			return s, true
 		}
 	}
-	s.Own = s.filesNaming(setting.Read(l.Args, l.Env).Value("name"))
-	return s, true
+	return Script{}, false
 }
+
+var errOtherStarts = errors.New("it would no longer start the member in the same places")
 
 // WithTexts returns the script as it would be with other texts.
 func (s Script) WithTexts(texts executor.Texts) (Script, error) {
-	l, err := s.read(texts)
-	s.Texts, s.Program = texts, l.Call.Program
-	return s, err
+	starts := s.reading.starts(texts)
+	if len(starts) != len(s.starts) {
+		return s, errOtherStarts
+	}
+	s.Texts, s.starts, s.Program = texts, starts, s.member.program(starts[0])
+	return s, nil
 }
 
-// sharedPrograms returns the binaries that f starts with another member's name, data or configuration file.
-func (f launchFile) sharedPrograms(st executor.State) (programs []string) {
-	lines := strings.Split(f.text, "\n")
-	for i, line := range lines {
-		more := continuation(lines[i:])
-		s, found := startIn(strings.TrimSpace(line), more)
-		if !found {
-			continue
+// Settings returns those that the script gives the member in any of its starts. If they are in a configuration file
+// that the script does not write, they are not [setting.Member.Known].
+func (s Script) Settings() (setting.Member, error) {
+	all := s.starts[0].Launch
+	all.Env = maps.Clone(all.Env)
+	for _, start := range s.starts[1:] {
+		if !slices.Equal(all.Args, start.Args) {
+			all.Args = slices.Concat(start.Args, all.Args)
 		}
-		if _, differs := identifies(" "+line+more, st); differs {
-			programs = append(programs, path.Clean(launch.From(path.Dir(f.name))(s.Program)))
+		maps.Copy(all.Env, start.Env)
+	}
+	return all.Settings(), nil
+}
+
+// With returns the texts with which the script starts a binary, with changes in its flags and variables, or in the
+// configuration file that it writes.
+func (s Script) With(binary string, changes []setting.Change) (texts executor.Texts, err error) {
+	texts = s.Texts
+	for i := range s.starts {
+		form := executor.TextForm(func(texts executor.Texts) (setting.Member, error) {
+			edited, err := s.WithTexts(texts)
+			return edited.starts[i].Settings(), err
+		})
+		if texts, err = s.withProgram(texts, i, binary); err != nil {
+			return nil, err
+		}
+		now, err := form.Read(texts)
+		if edits := now.Edits(changes); err == nil && now.Known() && len(edits) > 0 {
+			texts, err = form.Rewrite(&executor.Edit{Edits: edits}, s.Path, texts)
+		}
+		if err != nil {
+			return nil, err
 		}
 	}
-	return programs
-}
-
-// isLaunchOf reports whether l starts a known binary as the member that runs in dir.
-func isLaunchOf(l launch.Launch, st executor.State, dir string) bool {
-	identity := func(args []string, env map[string]string, dir string) [3]string {
-		m := setting.Read(args, env)
-		if file := m.ConfigFile(); file != "" {
-			return [3]string{path.Clean(launch.From(dir)(file))}
-		}
-		return [3]string{path.Clean(launch.DataDir(args, env, dir)), m.Value("name"), m.Value("listen-peer-urls")}
-	}
-	known := path.IsAbs(l.Call.Program) && !strings.Contains(l.Call.Program, launch.Unknown)
-	return known && !l.Call.Serve && identity(l.Args, l.Env, l.Dir) == identity(st.Args, st.Env, dir)
-}
-
-// follow reads the script as it is started, with some arguments.
-func (s Script) follow(from launch.Launch, args ...string) (launch.Launch, error) {
-	files := s.files
-	files.Read = func(file string) ([]byte, error) {
-		if text, ok := s.Texts[file]; ok {
-			return []byte(text), nil
-		}
-		return s.files.Read(file)
-	}
-	l, err := launch.ReadCommand(append([]string{"sh", s.Path}, args...), from, files)
-	l.Call.Program = path.Clean(l.Call.Program)
-	return l, err
-}
-
-// read follows the script as if its files had these texts.
-func (s Script) read(texts executor.Texts) (launch.Launch, error) {
-	s.Texts = texts
-	return s.follow(launch.Launch{Dir: s.dir})
-}
-
-// load follows the script, and adds the files that it reads to its texts.
-func (s Script) load() (launch.Launch, error) {
-	read := s.files.Read
-	s.files.Read = func(file string) ([]byte, error) {
-		text, err := read(file)
-		if err == nil {
-			s.Texts[file] = string(text)
-		}
-		return text, err
-	}
-	return s.read(s.Texts)
-}
-
-// filesNaming returns the script, and the files from which it has the member's name.
-func (s Script) filesNaming(name string) []string {
-	return lists.Filter(slices.Sorted(maps.Keys(s.Texts)), func(file string) bool {
-		if file == s.Path || !slices.Contains(word().FindAllString(s.Texts[file], -1), name) {
-			return file == s.Path
-		}
-		without := maps.Clone(s.Texts)
-		without[file] = ""
-		settings, err := executor.Settings(s.read(without))
-		return err == nil && settings.Value("name") != name
-	})
-}
-
-// Settings returns those that the script gives the member. If they are in a configuration file that the script
-// does not write, they are not [setting.Member.Known].
-func (s Script) Settings() (setting.Member, error) { return executor.Settings(s.read(s.Texts)) }
-
-// With returns the texts with which the script starts a binary, with changes in its flags and variables.
-func (s Script) With(binary string, changes []setting.Change) (executor.Texts, error) {
-	texts, err := s.withProgram(binary)
-	if err != nil {
-		return nil, err
-	}
-	form := executor.TextForm(func(texts executor.Texts) (setting.Member, error) { return executor.Settings(s.read(texts)) })
-	now, err := form.Read(texts)
-	if edits := now.Edits(changes); err == nil && len(edits) > 0 {
-		texts, err = form.Rewrite(&executor.Edit{Edits: edits}, s.Path, texts)
-	}
-	return texts, err
+	return texts, nil
 }
 
 // Alike reports whether two texts of the script's files give the same program the same settings.
 func (s Script) Alike(a, b executor.Texts) bool {
-	first, errA := s.read(a)
-	second, errB := s.read(b)
-	return errA == nil && errB == nil && first.Call == second.Call && sameValues(first, second)
+	return slices.EqualFunc(s.reading.starts(a), s.reading.starts(b), func(first, second launch.Start) bool {
+		return first.Call == second.Call && maps.Equal(first.Settings().Values(), second.Settings().Values())
+	})
 }
 
-func sameValues(a, b launch.Launch) bool {
-	return maps.Equal(setting.Read(a.Args, a.Env).Values(), setting.Read(b.Args, b.Env).Values())
-}
+// controlledProgram matches what stands before the program where an init script stops it or asks for its status.
+const controlledProgram = `((?:--exec[ =]|start-stop-daemon.* -x |(?:killproc|pidofproc|status_of_proc)(?: +-p +\S+)? )[ "']*)`
 
-var variableWord = lazy.Regexp(`^\$(\w+|\{\w+\})$`)
-
-// withProgram replaces the one word of the script that changes the program and nothing else: its path, or else the
-// variable that has it.
-func (s Script) withProgram(binary string) (executor.Texts, error) {
-	before, err := s.read(s.Texts)
-	if err != nil || binary == before.Call.Path() || binary == before.Call.Program {
-		return s.Texts, err
+// withProgram gives the i-th start another program.
+func (s Script) withProgram(texts executor.Texts, i int, binary string) (executor.Texts, error) {
+	before, err := s.WithTexts(texts)
+	if start := before.starts[i]; err != nil || binary == start.Call.Path() || binary == s.member.program(start) {
+		return texts, err
 	}
-	text := s.Texts[s.Path]
-	words := word().FindAllStringIndex(text, -1)
-	paths := lists.Filter(words, func(at []int) bool { return serverName().MatchString(path.Base(text[at[0]:at[1]])) })
-	variables := lists.Filter(words, func(at []int) bool { return variableWord().MatchString(text[at[0]:at[1]]) })
-	for _, at := range append(paths, variables...) {
-		texts := maps.Clone(s.Texts)
-		texts[s.Path] = text[:at[0]] + shellquote.Word(binary) + text[at[1]:]
-		after, err := s.read(texts)
-		if err == nil && after.Call.Path() == binary && after.Dir == before.Dir && sameValues(before, after) {
-			return texts, nil
+	w, found := s.reading.programWord(texts, i)
+	if !found {
+		return nil, errors.New("no single word of it names the program")
+	}
+	one := w.replaced(texts, shellquote.Word(binary))
+	all := maps.Clone(one)
+	others := regexp.MustCompile(controlledProgram + regexp.QuoteMeta(strings.ToValidUTF8(w.in(texts), "")) + `([\s"';]|$)`)
+	all[w.file] = others.ReplaceAllString(one[w.file], "${1}"+strings.ReplaceAll(shellquote.Word(binary), "$", "$$")+"${2}")
+	for _, edited := range []executor.Texts{all, one} {
+		if s.reading.gives(edited, before.starts, i, binary) {
+			return edited, nil
 		}
 	}
-	return nil, errors.New("no single word of it names the program")
+	return nil, errors.New("the path of the program cannot be written in it")
+}
+
+// owns reports whether a file that the script reads is for this member alone: it names the member or its data, or it
+// has the defaults of this very script.
+func (s Script) owns(file string) bool {
+	isDefaults := slices.Contains([]string{"/etc/default", "/etc/sysconfig", "/etc/conf.d"}, path.Dir(file))
+	if file == s.Path || (isDefaults && path.Base(file) == path.Base(s.Path)) {
+		return true
+	}
+	words := word().FindAllString(s.Texts[file], -1)
+	// The file may compute them from its own variables.
+	if l, err := launch.ReadScript("set -a\n"+s.Texts[file]+"\netcd", launch.Launch{}, launch.ScriptFiles{}); err == nil {
+		words = append(words, word().FindAllString(strings.Join(slices.Collect(maps.Values(l.Env)), " "), -1)...)
+	}
+	without := maps.Clone(s.Texts)
+	without[file] = ""
+	rest := s.reading.starts(without)
+	return slices.ContainsFunc([]string{"name", "data-dir", "config-file"}, func(flag string) bool {
+		value := s.starts[0].Settings().Value(flag)
+		return slices.Contains(words, value) && (len(rest) == 0 || rest[0].Settings().Value(flag) != value)
+	})
+}
+
+// onlyCalls reports whether s adds nothing to the settings of a script that it runs or sources.
+func (s Script) onlyCalls(inner Script) bool {
+	outer, _ := s.Settings() // it has no error
+	alone, _ := inner.Settings()
+	return maps.EqualFunc(alone.Values(), outer.Values(), launch.MayBe) && s.Program == inner.Program
 }
