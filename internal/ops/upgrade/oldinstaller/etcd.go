@@ -84,6 +84,9 @@ func (s *site) unsettled(ctx context.Context) ([]Trap, error) {
 func (s *site) surroundings(ctx context.Context) (found manual.Launchers, around executor.Neighbors, err error) {
 	if traits := s.traits(); traits.InInventory || (traits.ByHand && s.state.Running) {
 		found, err = s.launchers(ctx)
+	} else if _, settles := s.x.(executor.Settler); settles {
+		others, err := s.launchers(ctx)
+		return found, s.neighbors(others), err
 	}
 	return found, s.neighbors(found), err
 }

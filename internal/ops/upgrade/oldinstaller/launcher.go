@@ -67,6 +67,10 @@ func (s *site) oldStarts(ctx context.Context) (found []Trap, err error) {
 			found = append(found, ofLines(file)...)
 		}
 	}
+	for _, start := range l.Starts {
+		_, inScript := judged[start.File]
+		found = append(found, s.outOfReach(start, inScript)...)
+	}
 	if len(l.Scripts)+len(l.Starts) == 0 && !byHand {
 		return s.withoutLauncher(ctx, s.neighbors(l)), nil
 	}

@@ -111,7 +111,8 @@ func Search(ctx context.Context, h *executor.Host, st executor.State, known ...s
 // judge reads the files, and the scripts that they run.
 func (l launcher) judge() (found Launchers) {
 	l.files = slices.Clone(l.files)
-	readForOthers, called := executor.Texts{}, map[string]bool{}
+	var readForOthers []string
+	called := map[string]bool{}
 	generic := map[string][]string{} // the programs of the files that may start any member
 	for i := 0; i < len(l.files); i++ {
 		f := l.files[i]
@@ -133,7 +134,7 @@ func (l launcher) judge() (found Launchers) {
 				generic[f.name] = append(generic[f.name], s.Call.Program)
 			case match == another, servesSeveral(s):
 				found.Shared = lists.AppendNew(found.Shared, s.Call.Program)
-				maps.Copy(readForOthers, texts)
+				readForOthers = append(readForOthers, filesOf(s, starts, texts)...)
 			}
 			if match >= likely {
 				found.addStart(r.line(texts, starts, n), l.member.program(s))
@@ -153,6 +154,17 @@ func (l launcher) judge() (found Launchers) {
 	return found
 }
 
+// filesOf returns the files from which one of a launcher's starts may have its settings. If it is in a script that the
+// launcher runs, that script tells the rest.
+func filesOf(s launch.Start, all []launch.Start, texts executor.Texts) []string {
+	if scripts := lists.Filter(s.Callers, path.IsAbs); len(scripts) > 0 {
+		return scripts
+	}
+	return lists.Filter(slices.Collect(maps.Keys(texts)), func(file string) bool {
+		return !slices.ContainsFunc(all, func(other launch.Start) bool { return slices.Contains(other.Callers, file) })
+	})
+}
+
 func (found *Launchers) addStart(s Start, program string) {
 	if s.Program = program; path.IsAbs(program) && !launch.Computed(program) {
 		s.Path = program
@@ -167,7 +179,7 @@ func (found *Launchers) addStart(s Start, program string) {
 
 // withOwnFiles says which files of each script may be edited. Of two scripts of which one runs the other, it keeps
 // the one that has all the settings.
-func withOwnFiles(all []Script, readForOthers executor.Texts) []Script {
+func withOwnFiles(all []Script, readForOthers []string) []Script {
 	isScript := func(file string) bool { return slices.ContainsFunc(all, func(s Script) bool { return s.Path == file }) }
 	reads := func(outer, inner Script) bool {
 		_, reads := outer.Texts[inner.Path]
@@ -181,8 +193,7 @@ func withOwnFiles(all []Script, readForOthers executor.Texts) []Script {
 	})
 	for i, s := range kept {
 		kept[i].Own = lists.Filter(slices.Sorted(maps.Keys(s.Texts)), func(file string) bool {
-			_, shared := readForOthers[file]
-			return !shared && (isScript(file) || s.owns(file))
+			return !slices.Contains(readForOthers, file) && (isScript(file) || s.owns(file))
 		})
 	}
 	return kept

@@ -97,13 +97,6 @@ func (s Script) With(binary string, changes []setting.Change) (texts executor.Te
 	return texts, nil
 }
 
-// Alike reports whether two texts of the script's files give the same program the same settings.
-func (s Script) Alike(a, b executor.Texts) bool {
-	return slices.EqualFunc(s.reading.starts(a), s.reading.starts(b), func(first, second launch.Start) bool {
-		return first.Call == second.Call && maps.Equal(first.Settings().Values(), second.Settings().Values())
-	})
-}
-
 // controlledProgram matches what stands before the program where an init script stops it or asks for its status.
 const controlledProgram = `((?:--exec[ =]|start-stop-daemon.* -x |(?:killproc|pidofproc|status_of_proc)(?: +-p +\S+)? )[ "']*)`
 

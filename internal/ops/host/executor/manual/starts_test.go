@@ -201,6 +201,14 @@ func TestFileThatAnotherMemberSourcesIsNotEdited(t *testing.T) {
 	}
 }
 
+func TestScriptThatStartsTheScriptsOfAllMembers(t *testing.T) {
+	each := executor.Texts{"/a.sh": "etcd --name a --data-dir /var/lib/etcd", "/b.sh": "/b/etcd --data-dir /b"}
+	found := judged(member, each, launchFile{name: "/etc/rc.local", text: "/a.sh &\n/b.sh &\n"})
+	if len(found.Scripts) != 1 || !slices.Equal(found.Scripts[0].Own, []string{"/a.sh"}) || !slices.Equal(found.Shared, []string{"/b/etcd"}) {
+		t.Errorf("got %+v", found)
+	}
+}
+
 func FuzzHostTexts(f *testing.F) {
 	f.Add("[program:kv]\ncommand=etcd \\\n --name a")
 	f.Add("1 0 8:1 / /a rw - ext4")
