@@ -33,6 +33,8 @@ type Definition struct {
 	ReadFile func(ctx context.Context, name string) ([]byte, error)
 	// Deletes are the paths on the host that a script removes before each start.
 	Deletes []string
+	// WritesConfig reports that a script writes the configuration file before each start.
+	WritesConfig bool
 	// Host shows the process of [State.PID] to [Definition.Compare]. It may be nil.
 	Host *Host
 }
@@ -66,7 +68,7 @@ var ErrUnreachable = errors.New("cannot be reached from the host")
 func OnHost(l launch.Launch, read func(ctx context.Context, file string) ([]byte, error)) Definition {
 	at := launch.From(l.Dir)
 	return Definition{
-		Args: l.Args, Env: l.Env, Call: l.Call, Owner: l.User, Deletes: l.Deletes,
+		Args: l.Args, Env: l.Env, Call: l.Call, Owner: l.User, Deletes: l.Deletes, WritesConfig: l.Config != "",
 		HostPath: func(_ context.Context, name string) (string, error) { return at(name), nil },
 		ReadFile: func(ctx context.Context, name string) ([]byte, error) { return read(ctx, at(name)) },
 	}

@@ -101,8 +101,19 @@ func (s *Host) Draft(
 	e.Result.Args, e.Result.Env = e.Edits.Args(d.Args), e.Edits.Env(d.Env)
 	if len(e.Edits.From(setting.FromFile)) > 0 {
 		err = s.editConfigFile(ctx, e, d, settings.ConfigFile())
+		if writer, ok := x.(ConfigWriter); ok && d.WritesConfig && err == nil {
+			err = writer.EditWrittenConfig(ctx, e)
+		} else if d.WritesConfig && err == nil {
+			err = Uneditable("its start script writes %s at each start", settings.ConfigFile())
+		}
 	}
 	return e, d, err
+}
+
+// ConfigWriter is an executor that can edit a script which writes the member's configuration file.
+type ConfigWriter interface {
+	// EditWrittenConfig adds that script to e, and makes e.Trail the script's.
+	EditWrittenConfig(ctx context.Context, e *Edit) error
 }
 
 func (s *Host) editConfigFile(ctx context.Context, e *Edit, d Definition, name string) error {

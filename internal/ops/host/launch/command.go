@@ -25,6 +25,7 @@ type commandReader struct {
 	printed       int // files that $(cat FILE) has read so far
 	written       writtenFiles
 	callers       []string // the functions, and in a survey the scripts, that are being followed
+	unread        bool     // see [Start.Unread]
 	survey        *survey  // nil if one start is sought
 }
 

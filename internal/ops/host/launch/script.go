@@ -147,11 +147,13 @@ type scriptReader struct {
 func (r *scriptReader) script(text string, sure bool) {
 	if r.scripts++; r.scripts > maxScriptFiles {
 		r.err = Opaque(fmt.Errorf("the script sources more than %d files", maxScriptFiles))
+		r.noteUnread(true)
 		return
 	}
 	file, err := ParseShell(text)
 	if err != nil {
 		r.err = Opaque(fmt.Errorf("not a shell or execline script: %w", err))
+		r.noteUnread(true)
 		return
 	}
 	if startsInSubstitution(file) {
@@ -194,6 +196,9 @@ func (r *scriptReader) compound(command syntax.Command, sure bool) {
 	case *syntax.LetClause, *syntax.ArithmCmd:
 		r.forgetNamesIn(c)
 	case *syntax.ForClause:
+		if r.unrolled(c, sure) {
+			return
+		}
 		if each, ok := c.Loop.(*syntax.WordIter); ok {
 			r.forget(each.Name.Value)
 		} else {
@@ -334,6 +339,7 @@ func (r *scriptReader) builtin(argv []string, sure bool) {
 		r.frame.returns = append(r.frame.returns, r.shellState.clone())
 	case "eval":
 		if r.err = errScript; r.survey != nil {
+			r.noteUnread(strings.HasPrefix(words[1], Unknown))
 			r.script(strings.Join(argv[1:], " "), sure)
 		}
 	case ".", "source":
@@ -354,6 +360,7 @@ func (r *scriptReader) source(name string, sure bool) {
 		r.vars["BASH_SOURCE"] = outer
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		r.err = err
+		r.noteUnread(true)
 	}
 }
 

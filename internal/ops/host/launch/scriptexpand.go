@@ -179,6 +179,9 @@ func (r *scriptReader) output(argv []string) string {
 	if slices.Equal(argv, []string{"pwd"}) {
 		return cmp.Or(r.dir, "/")
 	}
+	if slices.Equal(argv, []string{"pwd", "-P"}) {
+		argv = []string{"realpath", "."}
+	}
 	if len(argv) < 2 || slices.ContainsFunc(argv, Computed) {
 		return Unknown
 	}
@@ -186,9 +189,11 @@ func (r *scriptReader) output(argv []string) string {
 	switch strings.Join(argv[:len(argv)-1], " ") {
 	case "dirname":
 		return path.Dir(strings.TrimSuffix(operand, "/"))
+	case "basename":
+		return path.Base(operand)
 	case "cat":
 		return r.contents(From(r.dir)(operand))
-	case "readlink -f", "realpath":
+	case "readlink -f", "readlink -e", "realpath":
 		return r.ask("readlink", "-f", "--", From(r.dir)(operand))
 	case "command -v", "which", "type -p", "type -P":
 		if r.files.Find != nil {

@@ -20,6 +20,7 @@ type Start struct {
 	Launch
 	Callers []string // the functions and the other scripts through which it is reached, the outermost first
 	Looped  bool     // it is in a for loop
+	Unread  bool     // something before it could not be read, and may change its settings
 	Section string   // its program's name under supervisord
 }
 
@@ -68,6 +69,34 @@ func (r *commandReader) startCount() int {
 		return 0
 	}
 	return len(r.survey.starts)
+}
+
+func (r *commandReader) noteUnread(unread bool) { r.unread = r.unread || unread }
+
+// maxUnrolled bounds the turns of a for loop that a survey follows one by one.
+const maxUnrolled = 9
+
+// unrolled follows each turn of a loop over known words, and reports whether it could.
+func (r *scriptReader) unrolled(c *syntax.ForClause, sure bool) bool {
+	each, ok := c.Loop.(*syntax.WordIter)
+	if !ok || r.survey == nil || c.Select {
+		return false
+	}
+	words := r.fields(each.Items)
+	if r.functionCalls += len(words); len(words) == 0 || len(words) > maxUnrolled || r.functionCalls > maxFunctionCalls ||
+		strings.ContainsAny(strings.Join(words, ""), "*?[") { // a pattern, or Unknown
+		return false
+	}
+	for node := range syntax.Preorder(c) {
+		if s, ok := node.(*syntax.Stmt); ok && calls(s, "break", "continue") {
+			return false
+		}
+	}
+	for _, word := range words {
+		r.set(each.Name.Value, word, false)
+		r.statements(c.Do, sure)
+	}
+	return true
 }
 
 // mayInherit reports whether a variable that the script has not assigned may come from its caller.
@@ -149,7 +178,7 @@ func (r *scriptReader) surveyCommand(argv []string, l Launch) {
 		read := w.Read(argv[1:])
 		l.Env = maps.Clone(l.Env)
 		for _, c := range read.Changes {
-			_ = l.apply(c, r.files) // a start counts even if some of its variables are hidden
+			r.noteUnread(c.Effect != RunsText && l.apply(c, r.files) != nil)
 		}
 		argv = argv[1+read.At:]
 		if text, ok := read.Find(RunsText); ok || read.Form == Joined {
@@ -200,10 +229,10 @@ func startedByDaemonTool(args []string, l *Launch) []string {
 }
 
 func (r *scriptReader) surveyText(text string, args []string, l Launch) {
-	outer := r.survey.looped
-	r.survey.looped = outer || r.loops > 0
+	looped, unread := r.survey.looped, r.unread
+	r.survey.looped = looped || r.loops > 0
 	_, _ = r.follow("sh", text, args, l) // the starts are in the survey
-	r.survey.looped = outer
+	r.survey.looped, r.unread = looped, unread
 }
 
 // surveyScript follows another script. An init script may call itself.
@@ -237,7 +266,7 @@ func (r *scriptReader) surveyProgram(argv []string, l Launch) {
 	l.Config = r.writtenConfig(l)
 	l.suspendDefaults()
 	s := r.survey
-	s.starts = append(s.starts, Start{l, slices.Clone(r.callers), s.looped || r.loops > 0, s.section})
+	s.starts = append(s.starts, Start{l, slices.Clone(r.callers), s.looped || r.loops > 0, r.unread, s.section})
 }
 
 // ServerName matches the usual file names of a member's program.

@@ -60,22 +60,33 @@ func TestSurveyOfScripts(t *testing.T) {
 		`PID=$(nohup etcd --name a >log & echo $!)`:                                                                 a,
 		`. "$(dirname "$0")/lib.sh"; up --name a`:                                                                   a,
 		`./run.sh a`: a,
-		`etcd() { command etcd --name "$@"; }; etcd a`:                      a,
-		`PATH=/opt/bin:$PATH; etcd`:                                         "/opt/bin/etcd",
-		`A=(--name "$(hostname)"); x && A+=(--debug); etcd "${A[@]}"`:       "/bin/etcd --name ? ?",
-		`$BIN/etcd --data-dir "$STORE/d" --name ${N:-a}`:                    "?/etcd --data-dir ?/d --name a",
-		`$SERVER --data-dir /d`:                                             "? --data-dir /d",
-		`if x; then etcd --name a; else etcd --name b; fi`:                  a + "; /bin/etcd --name b",
-		`echo N=a >vars; . ./vars; etcd --name $N`:                          a,
-		`etcd() { docker exec kv etcdctl "$@"; }; etcd --name a`:            "",
-		`start_etcd() { systemctl start etcd; }; start_etcd --data-dir /d`:  "",
-		"cat >unit <<E\nExecStart=/bin/etcd --name a\netcd --name a\nE":     "",
-		`echo etcd --name a; command -v etcd; etcd --version; etcd gateway`: "",
-		`ssh h etcd --name a; docker run i etcd --name a; etcd_validate`:    "",
-		`etcdutl --data-dir /d defrag; theseus backup take; chown etcd $D`:  "",
+		`etcd() { command etcd --name "$@"; }; etcd a`:                             a,
+		`PATH=/opt/bin:$PATH; etcd`:                                                "/opt/bin/etcd",
+		`A=(--name "$(hostname)"); x && A+=(--debug); etcd "${A[@]}"`:              "/bin/etcd --name ? ?",
+		`$BIN/etcd --data-dir "$STORE/d" --name ${N:-a}`:                           "?/etcd --data-dir ?/d --name a",
+		`for f in /none /etc/default/etcd; do [ -r $f ] && . $f; done; etcd $ARGS`: a,
+		`for n in a b; do etcd --name $n & done`:                                   a + "; /bin/etcd --name b",
+		`etcd --name $(basename /x/a)`:                                             a,
+		`$SERVER --data-dir /d`:                                                    "? --data-dir /d",
+		`if x; then etcd --name a; else etcd --name b; fi`:                         a + "; /bin/etcd --name b",
+		`echo N=a >vars; . ./vars; etcd --name $N`:                                 a,
+		`etcd() { docker exec kv etcdctl "$@"; }; etcd --name a`:                   "",
+		`start_etcd() { systemctl start etcd; }; start_etcd --data-dir /d`:         "",
+		"cat >unit <<E\nExecStart=/bin/etcd --name a\netcd --name a\nE":            "",
+		`echo etcd --name a; command -v etcd; etcd --version; etcd gateway`:        "",
+		`ssh h etcd --name a; docker run i etcd --name a; etcd_validate`:           "",
+		`etcdutl --data-dir /d defrag; theseus backup take; chown etcd $D`:         "",
 	} {
 		if got := commandsOf(surveyOf("/s/start.sh", text)); got != want {
 			t.Errorf("%s:\n got %s\nwant %s", text, got, want)
+		}
+	}
+}
+
+func TestSurveyTellsWhatItCouldNotRead(t *testing.T) {
+	for first, unread := range map[string]bool{`eval "$(settings)"`: true, `. "$(where)"`: true, `eval N=a`: false, `. ./none`: false} {
+		if starts := surveyOf("/s/start.sh", first+"; su kv -c etcd"); len(starts) != 1 || starts[0].Unread != unread {
+			t.Errorf("%s: got %+v", first, starts)
 		}
 	}
 }

@@ -3,7 +3,6 @@ package oldinstaller
 import (
 	"theseus/internal/base/lists"
 	"theseus/internal/etcd/setting"
-	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/executor/manual"
 )
 
@@ -14,11 +13,11 @@ func (s *site) outOfReach(start manual.Start, inScript bool) []Trap {
 	changes := s.Settings.Made(s.settings()).Changes
 	t := Trap{Kind: Script, Fatal: s.planning(), unseen: true, exact: true, // later, nothing shows whether it was fixed
 		Why: start.File + " writes " + theirs.ConfigFile() + " at each start"}
-	switch hides := (executor.Definition{Args: l.Args}).HidesSettings(); {
+	switch {
 	case l.Config != "" && !theirs.Known():
 	case l.Config != "" && !inScript:
 		changes, t.Fatal = s.fit(theirs).Changes, true
-	case hides && inScript && s.planning():
+	case start.HidesFlags() && inScript && s.planning():
 		t.Why = start.File + " computes some of the member's flags"
 		changes = lists.Filter(changes, func(c setting.Change) bool {
 			return s.state.Settings().Get(c.Flag).Source == setting.FromFlag && theirs.Get(c.Flag).Source == setting.Unset

@@ -105,7 +105,7 @@ func (m subject) places(s launch.Start, f launchFile) (theirs, ours string) {
 
 // hidesFlags reports whether a start may have flags of which not even the names are known.
 func hidesFlags(s launch.Start) bool {
-	return executor.Definition{Args: s.Args, Env: s.Env}.HidesSettings()
+	return s.Unread || executor.Definition{Args: s.Args, Env: s.Env}.HidesSettings()
 }
 
 // servesSeveral reports whether a start is written for several members on one host.

@@ -176,7 +176,7 @@ func (c change) restartUnderSupervisord() string {
 	update := ctl + " update " + shellquote.Word(c.group)
 	start := ctl + " start " + name
 	switch {
-	case slices.ContainsFunc(c.starts, func(s Start) bool { return s.section }):
+	case slices.ContainsFunc(c.starts, func(s Start) bool { return s.Launch.Section != "" }):
 		commands = append(commands, update, ctl+" status "+name+" || "+start)
 	case len(c.starts) == 0:
 		commands = append(commands, update, start)

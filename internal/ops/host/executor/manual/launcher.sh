@@ -1,9 +1,10 @@
 # Looks for what starts a member, and changes nothing.
 #
-#	PID UNIT PATTERN DIRECTORY...
+#	PID UNIT NAMES DIRECTORY...
 #
 # PID and UNIT may be empty. Each line of the output is a word and a value; see readLauncher.
-pid=$1 unit=$2 pattern=$3
+pid=$1 unit=$2 names=$3
+pattern=$names'|(^|[;&[:space:]])(\.|source) ' # a script that is close to the member may have all in a sourced file
 shift 3
 words() { tr '\0' '\n' <"$1"; } 2>/dev/null
 
@@ -67,6 +68,8 @@ if [ -n "$unit" ] && has systemctl; then
 	done
 fi
 for near; do list near "$near"; done # one by one, so that a crowded directory does not use up the limit
+for file in $(grep -lsE -- "$names" /etc/default/* /etc/sysconfig/*); do list other "/etc/init.d/${file##*/}"; done
+pattern=$names
 list other /etc/init.d /etc/rc.d/init.d /usr/local/bin /usr/local/sbin /root /home/*
 for near; do # with its neighbors, unless anyone may write there
 	if [ -n "${near%/*}" ] && [ ! -k "${near%/*}" ]; then near=${near%/*}; fi

@@ -140,7 +140,7 @@ func programWords(main string, texts executor.Texts) (all []span) {
 
 // line describes the i-th of the launcher's starts.
 func (r reading) line(texts executor.Texts, all []launch.Start, i int) Start {
-	s := Start{File: r.file, Line: 1, Launch: all[i].Launch, section: all[i].Section != ""}
+	s := Start{File: r.file, Line: 1, Launch: all[i]}
 	w, found := r.programWord(texts, i)
 	if !found {
 		return s
@@ -150,7 +150,7 @@ func (r reading) line(texts executor.Texts, all []launch.Start, i int) Start {
 	before := strings.TrimRight(texts[w.file][:w.from], `"'`)
 	if all[i].Call.Serve {
 		s.called = strings.HasPrefix(texts[w.file][w.to:], " "+launch.ServeWord)
-	} else if edited := w.replaced(texts, executor.Probe+" "+launch.ServeWord); !strings.HasSuffix(before, "=") || s.section {
+	} else if edited := w.replaced(texts, executor.Probe+" "+launch.ServeWord); !strings.HasSuffix(before, "=") || all[i].Section != "" {
 		s.called = r.gives(edited, all, i, executor.Probe) && r.starts(edited)[i].Call.Serve
 	}
 	return s

@@ -18,11 +18,10 @@ type Start struct {
 	Other   bool   // the program is not the wanted one
 	Exists  bool   // the program is a binary that was found on the host
 	// Launch is how the member would start.
-	Launch launch.Launch
+	Launch launch.Start
 
 	written string // the word that names the program
 	called  bool   // it stands alone as a command, so another word may follow it
-	section bool   // it is in a program section of supervisord
 }
 
 // Edit says how to make the line start a binary. serve says whether that needs [launch.ServeWord].
@@ -50,4 +49,9 @@ func (s Start) Edit(binary string, serve bool) string {
 }
 
 // Words returns those after the program. complete says that all of them are known.
-func (s Start) Words() (words []string, complete bool) { return s.Launch.Args, !s.Launch.HasUnknown() }
+func (s Start) Words() (words []string, complete bool) {
+	return s.Launch.Args, !s.Launch.HasUnknown() && !s.Launch.Unread
+}
+
+// HidesFlags reports whether the start may have flags of which not even the names are known.
+func (s Start) HidesFlags() bool { return hidesFlags(s.Launch) }

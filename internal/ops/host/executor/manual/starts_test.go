@@ -103,7 +103,7 @@ func TestWhoseFileItIs(t *testing.T) {
 		{near, "E=/opt/etcd\nexec $E --name $(hostname) --data-dir $(pwd)/etcd", "script"},
 		{near, `etcd --name a --data-dir "$STORE/etcd" 2>&1 | tee log`, "script"},
 		{near, `exec etcd "$@"`, "line"},
-		{near, "for n in a b; do\netcd --name $n --data-dir /var/lib/$n &\ndone", "line shares /bin/etcd"},
+		{near, "for n in $NAMES; do\netcd --name $n --data-dir /var/lib/$n &\ndone", "line shares /bin/etcd"},
 		{near, "etcd --name $1 --data-dir /var/lib/$1 --listen-peer-urls http://h:$2", "line shares /bin/etcd"},
 		{near, "etcd() { ssh h \"$@\"; }\n" + command, ""},
 		{"/var/lib/commands", command, ""},

@@ -36,14 +36,20 @@ func (x *systemd) editScript(ctx context.Context, e *executor.Edit, refusal erro
 	return x.AddTexts(ctx, e, old, edited)
 }
 
+// EditWrittenConfig implements [executor.ConfigWriter].
+func (x *systemd) EditWrittenConfig(ctx context.Context, e *executor.Edit) error {
+	return x.editScript(ctx, e, executor.Uneditable("the command of %s writes its configuration file at each start", x.unit))
+}
+
 // settings returns those that the script would give the member if it and its files had these texts.
 func (s *startScript) settings(texts executor.Texts) (setting.Member, error) {
-	return executor.Settings(s.evaluate(texts[s.file], func(file string) ([]byte, error) {
+	l, err := s.evaluate(texts[s.file], func(file string) ([]byte, error) {
 		if text, ok := texts[file]; ok {
 			return []byte(text), nil
 		}
 		return nil, os.ErrNotExist
-	}))
+	})
+	return l.Settings(), err
 }
 
 // Texts returns the files that decide the run command.

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"theseus/internal/etcd/setting"
+	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/launch"
 	"theseus/test/hosttest"
 )
@@ -44,6 +46,19 @@ func TestStartScriptSwapsAndRestores(t *testing.T) {
 				t.Errorf("%q, back to %s: %q, %v", original, program, back.text, err)
 			}
 		}
+	}
+}
+
+func TestStartScriptThatWritesTheConfiguration(t *testing.T) {
+	script := func(line string) string {
+		return "cat >/c.yml <<E\nname: a\n" + line + "E\nexec /bin/etcd --config-file /c.yml\n"
+	}
+	s, err := scriptOf(script("enable-v2: true\n"))
+	must(t, err)
+	e := &executor.Edit{Edits: s.Settings().Edits([]setting.Change{{Flag: "enable-v2", Unset: true}})}
+	edited, err := executor.TextForm(s.settings).Rewrite(e, s.file, executor.Texts{s.file: s.text})
+	if err != nil || edited[s.file] != script("") || !executor.OnHost(s.Launch, nil).WritesConfig {
+		t.Errorf("got %q, %v", edited, err)
 	}
 }
 
