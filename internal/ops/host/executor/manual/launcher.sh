@@ -30,10 +30,10 @@ list() {
 	matching "$word" 50 -L "$@" -maxdepth 1
 }
 
-# scripts DIRECTORY: the scripts up to three levels below it.
+# scripts DIRECTORY...: the scripts up to three levels below them.
 scripts() {
-	matching other 100 -H "$1" -xdev -maxdepth 3 -mindepth 1 \( -name '.*' -o -name '*theseus-*' -o -path /var/lib/dpkg \) -prune -o \
-		\( -perm -100 -o -name '*.sh' \)
+	matching other 300 -H "$@" -xdev -maxdepth 3 -mindepth 1 \
+		\( -name '.*' -o -name '*theseus-*' -o -path /var/lib/dpkg \) -prune -o \( -perm -100 -o -name '*.sh' \)
 }
 
 [ -z "$pid" ] || words "/proc/$pid/environ" |
@@ -72,10 +72,14 @@ for file in $(grep -lsE -- "$names" /etc/default/* /etc/sysconfig/*); do list ot
 pattern=$names
 list other /etc/init.d /etc/rc.d/init.d /usr/local/bin /usr/local/sbin /root /home/*
 for near; do # with its neighbors, unless anyone may write there
+	shift
 	if [ -n "${near%/*}" ] && [ ! -k "${near%/*}" ]; then near=${near%/*}; fi
-	[ "$near" = / ] || [ -k "$near" ] || scripts "$near"
+	[ "$near" = / ] || [ -k "$near" ] || [ "$near" = "${last-}" ] || set -- "$@" "$near"
+	last=$near
 done
-for place in /opt /srv /usr/local /etc /root /home; do scripts $place; done
-pattern=. # these may name only the start script
+scripts "$@" /opt /srv /usr/local /etc /root /home
+pattern=$names'|^@reboot' # the rest may name only the start script
+list other /etc/crontab /etc/cron.d /var/spool/cron /var/spool/cron/crontabs
+pattern=.
 list other /etc/supervisor /etc/supervisor/conf.d /etc/supervisord.conf /etc/supervisord.d /etc/monit/conf.d \
-	/etc/monit.d /etc/rc.local /etc/rc.d/rc.local /etc/crontab /etc/cron.d /var/spool/cron /var/spool/cron/crontabs
+	/etc/monit.d /etc/rc.local /etc/rc.d/rc.local
