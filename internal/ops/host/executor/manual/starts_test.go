@@ -157,6 +157,22 @@ func TestEditsOfScripts(t *testing.T) {
 		"flags for another script": {
 			script: "/srv/run.sh --cors=x< --debug|> &\n", "/srv/run.sh": "exec <etcd|/new/etcd> --name a --data-dir /var/lib/etcd \"$@\"\n",
 		},
+		"optional flags": {
+			script: "test -f /etc/default/kv && . /etc/default/kv\nA=\nif [ -n \"$LOUD\" ]; then\n A=\"$A< --debug|>\"\nfi\n" +
+				"[ -z \"$SRV\" ] || A=\"$A --discovery-srv=$SRV\"\nup() {\n start-stop-daemon -b -S --startas </bin/etcd|/new/etcd> -- \\\n" +
+				"  --name=$N --data-dir=$D $A 2>/dev/null\n}\ncase \"$1\" in start) up;; *) exit 1;; esac\n",
+			"/etc/default/kv": "N=a\nD=/var/lib/etcd\nLOUD=1\n",
+		},
+		"options of its own": {script: "D=/var/lib/etcd\nfunction start_etcd() {\n daemon --name etcd --running && exit\n" +
+			" daemon --name etcd --respawn -- <etcd|/new/etcd> --name a --data-dir $D< --debug|>\n}\n" +
+			"case $1 in\nstart) shift; while [[ $# -gt 1 ]]; do D=$2; shift 2; done; start_etcd;;\nesac\n"},
+		"a command in a variable": {script: "C=\"</bin/etcd|/new/etcd> \\\n" + flags + " $*\"\necho \"Running: $C\"\n$C\n"},
+		"an array":                {script: "A=(\n --name \"`hostname -s`\"\n --data-dir /var/lib/etcd<\n --debug|>\n)\nexec <etcd|/new/etcd> \"${A[@]}\"\n"},
+		"su in start_daemon":      {script: "start_daemon su - etcd -c '</bin/etcd|/new/etcd> " + flags + "'\n"},
+		"only variables": {
+			script:            "D=</bin/etcd|/new/etcd>\n[ -x $D ] || exit 0\nsource /etc/default/kv\nstart-stop-daemon -S -x $D\n",
+			"/etc/default/kv": "export ETCD_NAME=a<\nexport ETCD_DEBUG=true|>\nexport ETCD_DATA_DIR=/var/lib/etcd\n",
+		},
 		"a here-document": {script: "cat >/c.yml <<E\nname: $(hostname)\n" + key + "\nE\nexec <etcd|/new/etcd> --config-file /c.yml\n"},
 		"echo":            {script: "echo 'name: a' >/c.yml\necho \"" + key + "\" >>/c.yml\nexec <etcd|/new/etcd> --config-file /c.yml\n"},
 		"a template": {
@@ -190,7 +206,7 @@ func TestEditsOfScripts(t *testing.T) {
 	}
 }
 
-var marked = lazy.Regexp(`<([^<>|\n]*)\|([^<>|\n]*)>`)
+var marked = lazy.Regexp(`<([^<>|]*)\|([^<>|\n]*)>`)
 
 func TestFileThatAnotherMemberSourcesIsNotEdited(t *testing.T) {
 	found := judged(member, executor.Texts{"/etc/default/kv": "ARGS=--debug"},
