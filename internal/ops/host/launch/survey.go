@@ -235,11 +235,15 @@ func (r *scriptReader) surveyText(text string, args []string, l Launch) {
 	r.survey.looped, r.unread = looped, unread
 }
 
-// surveyScript follows another script. An init script may call itself.
+// surveyScript follows another script. An init script may call itself. One that writes the other first is its
+// installer, and no launcher.
 func (r *scriptReader) surveyScript(file string, args []string, l Launch) {
 	s, file := r.survey, path.Clean(file)
+	if _, installs := r.written[file]; installs || slices.Contains(s.running, file) {
+		return
+	}
 	text, err := r.read(file)
-	if err != nil || slices.Contains(s.running, file) || FormatOf(file, string(text), true) != ShellScript {
+	if err != nil || FormatOf(file, string(text), true) != ShellScript {
 		return
 	}
 	s.running, r.callers = append(s.running, file), append(r.callers, file)

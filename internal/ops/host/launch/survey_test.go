@@ -74,6 +74,7 @@ func TestSurveyOfScripts(t *testing.T) {
 		`start_etcd() { systemctl start etcd; }; start_etcd --data-dir /d`:         "",
 		"cat >unit <<E\nExecStart=/bin/etcd --name a\netcd --name a\nE":            "",
 		`echo etcd --name a; command -v etcd; etcd --version; etcd gateway`:        "",
+		"cat >run.sh <<E\netcd --name a\nE\n./run.sh a":                            "",
 		`ssh h etcd --name a; docker run i etcd --name a; etcd_validate`:           "",
 		`etcdutl --data-dir /d defrag; theseus backup take; chown etcd $D`:         "",
 	} {
