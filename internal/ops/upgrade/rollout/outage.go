@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 
+	"theseus/internal/base/advice"
 	"theseus/internal/base/lists"
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/client/v2tree"
@@ -193,6 +194,7 @@ func (o outage) job() viasnapshot.Job {
 	}
 	j := viasnapshot.Job{Hosts: o.hostsOf(o.log.planned()), Runs: map[string]version.Version{}, RemovedV2: o.removedV2,
 		Label: kind + o.log.journal.Records[o.log.begin()].Time.UTC().Format("20060102T150405.000")}
+	j.Command = func(ctx context.Context, words ...string) advice.Next { return o.rules(ctx).Command(words...) }
 	j.Stop = func(ctx context.Context, name string) error {
 		_, err := o.quiet().Stop(ctx, name)
 		return err

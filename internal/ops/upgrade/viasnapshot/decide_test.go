@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"theseus/internal/base/advice"
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/judge/replica"
@@ -60,7 +61,7 @@ func TestNewestHasEveryWrite(t *testing.T) {
 		"no majority":              {sites: tie, refusal: "different data"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got, err := choose(c.sites)
+			got, err := choose(c.sites, advice.Command)
 			if expect(t, err, c.refusal); err == nil && got.Name != c.want {
 				t.Errorf("the source is %s, want %s", got.Name, c.want)
 			}

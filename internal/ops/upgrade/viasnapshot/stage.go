@@ -40,6 +40,8 @@ type Job struct {
 	RemovedV2 func() (*v2tree.Tree, error)
 	// Stop stops a member, and keeps its supervisor from starting it.
 	Stop func(ctx context.Context, name string) error
+	// Command returns a command line of `theseus cluster`, for advice.
+	Command func(ctx context.Context, words ...string) advice.Next
 }
 
 // Staged describes an upload. It is stored in the journal.
@@ -221,7 +223,7 @@ func (j Job) readSource(ctx context.Context, sites []site, work string) (source,
 	if err := cmp.Or(context.Cause(ctx), j.machine().Compare(ctx, replayed(sites))); err != nil {
 		return source{}, err
 	}
-	return choose(sites)
+	return choose(sites, func(words ...string) advice.Next { return j.Command(ctx, words...) })
 }
 
 // read copies a site's data to local, and applies its log there.
