@@ -14,6 +14,7 @@ import (
 	"theseus/internal/ops/cli/connflag"
 	"theseus/internal/ops/cli/help"
 	"theseus/internal/ops/commands/cluster/leftover"
+	"theseus/internal/ops/judge/outcome"
 )
 
 // Command returns the command line of theseus explain.
@@ -83,8 +84,7 @@ theseus explain -f inventory.yaml -o json | jq -r '.findings[] | .text, .next'`)
 			return conn.SuggestNearby(err)
 		}
 		facts.Cluster.Hosts = hosts.Report(ctx, *patience, facts.Cluster.Serving())
-		facts.Cluster = facts.Cluster.WithDoubts(conn.UnansweredHosts(ctx))
-		return show(facts, format, cmd.OutOrStdout())
+		return show(facts.withDoubts(conn.UnansweredHosts(ctx)), format, cmd.OutOrStdout())
 	})
 	return cmd
 }
@@ -102,6 +102,12 @@ func (o *Options) addMetrics(list string) error {
 
 // hostPatience is how long explain waits for the hosts, while it samples.
 const hostPatience = 10 * time.Second
+
+func (f *Facts) withDoubts(gaps []outcome.Gap) Facts {
+	with := *f
+	with.Cluster = f.Cluster.WithDoubts(gaps)
+	return with
+}
 
 func show(facts Facts, format string, stdout io.Writer) (err error) {
 	report := Explain(facts)
