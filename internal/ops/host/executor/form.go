@@ -2,6 +2,7 @@ package executor
 
 import (
 	"fmt"
+	"slices"
 
 	"theseus/internal/etcd/setting"
 	"theseus/internal/ops/host/launch"
@@ -43,22 +44,39 @@ func (f Form[T]) Rewrite(e *Edit, place string, old T) (T, error) {
 	if err != nil {
 		return old, Uneditable("%s: %v", place, err)
 	}
-	if elsewhere := before.Edits(e.Edits.Reverse()); len(elsewhere) > 0 {
+	back := reversal(before, e.Edits)
+	if elsewhere := before.Edits(back); len(elsewhere) > 0 {
 		return old, Uneditable("its --%s is not set in %s", elsewhere[0].Flag, place)
 	}
-	if _, _, err := f.checkedEdit(edited, after, after.Edits(e.Edits.Reverse())); err != nil {
+	if _, _, err := f.checkedEdit(edited, after, after.Edits(back)); err != nil {
 		return old, Uneditable("%s: the edit could not be reversed: %v", place, err)
 	}
 	if f.Texts == nil {
 		return edited, nil
 	}
-	if back, ok := f.restored(e, old); ok {
-		edited = back
+	if earlier, ok := f.restored(e, old); ok {
+		edited = earlier
 	} else {
 		edited = f.InPlace(old, edited, e.Edits)
 	}
 	e.Trail = TrailOf(f.Texts(edited), f.Texts(old))
 	return edited, nil
+}
+
+// reversal returns the changes that undo the edits of before. They keep an older name that stood beside a removed flag,
+// which a change of that flag alone would remove.
+func reversal(before setting.Member, edits setting.Edits) []setting.Change {
+	changes := edits.Reverse()
+	for _, e := range edits {
+		for _, s := range before.Written(e.Flag) {
+			keep := setting.Change{Flag: s.Name, Value: s.Value, Source: s.Source}
+			listed := slices.ContainsFunc(changes, func(c setting.Change) bool { return c.Flag == s.Name })
+			if !listed && len(before.Edits([]setting.Change{keep})) == 0 {
+				changes = append(changes, keep)
+			}
+		}
+	}
+	return changes
 }
 
 func (f Form[T]) checkedEdit(old T, before setting.Member, edits setting.Edits) (T, setting.Member, error) {

@@ -112,6 +112,28 @@ func TestReversalKeepsTheOperatorsChanges(t *testing.T) {
 	}
 }
 
+func TestNewerNameGoesAndTheOlderStays(t *testing.T) {
+	changes := []setting.Change{{Flag: "memory-mlock", Unset: true}, {Flag: "experimental-memory-mlock", Value: "true"}}
+	edited, _ := rewritten(t, executor.Texts{"/start": "exec etcd --memory-mlock --experimental-memory-mlock\n"}, changes)
+	if want := "exec etcd --experimental-memory-mlock\n"; edited["/start"] != want {
+		t.Errorf("got %q, want %q", edited, want)
+	}
+}
+
+func TestOnlySettingOfItsKindComesBack(t *testing.T) {
+	for script, source := range map[string]setting.Source{
+		"#!/bin/sh\nexport ETCD_ENABLE_V2=true\nexec etcd --name a\n":           setting.FromVariable,
+		"#!/bin/sh\nexport ETCD_NAME=a\nexec /bin/etcd --enable-v2=true >log\n": setting.FromFlag,
+		"#!/bin/sh\nBIN=/bin/etcd\nexec \"$BIN\" --enable-v2=true\n":            setting.FromFlag,
+	} {
+		edited, _ := rewritten(t, executor.Texts{"/start": script}, []setting.Change{{Flag: "enable-v2", Unset: true}})
+		back, _ := rewritten(t, edited, []setting.Change{{Flag: "enable-v2", Value: "true", Source: source}})
+		if strings.Contains(strings.ToLower(edited["/start"]), "v2") || back["/start"] != script {
+			t.Errorf("%q becomes %q, and then %q", script, edited, back)
+		}
+	}
+}
+
 func TestFlagThatRepeatsItsVariableComesBack(t *testing.T) {
 	old := executor.Texts{"/vars": "ETCD_NAME=a\nETCD_CORS=x\n", "/start": "set -a; . /vars\netcd --name=$ETCD_NAME --cors=${ETCD_CORS},y\n"}
 	edited, trail := rewritten(t, old, []setting.Change{{Flag: "name", Value: "a", Once: true}, {Flag: "cors", Value: "x,y", Once: true}})

@@ -75,6 +75,11 @@ func editText(read func(Texts) (setting.Member, error), texts Texts, e setting.E
 			}
 		}
 	}
+	for _, edited := range firstVariants(texts, e) {
+		if after, err := read(edited); err == nil && achieves(e, before, after) {
+			return edited, nil
+		}
+	}
 	return texts, fmt.Errorf("found no place to change --%s", e.Flag)
 }
 

@@ -139,7 +139,7 @@ func (s *site) lineEdits(start manual.Start) (fixes []string) {
 			fit.Changes = append(fit.Changes, setting.Change{Flag: c.Flag, Unset: true})
 		}
 	}
-	for _, c := range fit.Changes {
+	for _, c := range line.Edits(fit.Changes) {
 		old, written := lists.Find(setting.Split(words), func(a setting.Arg) bool { return a.Name == c.Flag })
 		if written {
 			fix("remove", strings.Join(words[old.Start:old.End], " "))

@@ -27,6 +27,7 @@ func TestLauncherAfterARollback(t *testing.T) {
 		fatal        bool
 		says         string
 	}{
+		"both names":       {script: head + command + "NEW=1h OLD=1h\n", want: head + command + "OLD=1h\n"},
 		"managed":          {script: managed + command + "NEW=1h\n", kind: Script, fatal: true, says: "by 'OLD=1h'"},
 		"managed and back": {script: managed + command + "OLD=1h\n"},
 		"a newer gate": {script: head + command + "OLD=1h --feature-gates=PriorityRequest=true\n",
