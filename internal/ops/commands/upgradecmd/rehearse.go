@@ -44,7 +44,7 @@ A target that the inventory does not name is copied to the hosts, so that it can
 
 Every port of the copy requires mutual TLS with throwaway keys, so other users of this machine
 cannot reach it. Where the members use mutual TLS, the certificates have the properties of the
-real ones. The members' private keys are not read.
+real ones. The copy gets none of the members' private keys.
 
 Temporary files and processes are removed at the end, even if the rehearsal is killed.
 The backup is kept.`,
@@ -64,7 +64,7 @@ The backup is kept.`,
 	flags.BoolVar(&o.WithLog, "with-log", false, "start from the cluster's Raft log (etcd 3.4 and later)")
 	flags.StringVar(&o.Peer.Cert, "peer-cert", "",
 		"peer certificate `FILE` for the learner, if no member runs on this machine")
-	flags.StringVar(&o.Peer.Key, "peer-key", "", "key `FILE` of --peer-cert; only the learner reads it")
+	flags.StringVar(&o.Peer.Key, "peer-key", "", "key `FILE` of --peer-cert; only the learner uses it")
 	flags.StringVar(&o.Peer.CACert, "peer-cacert", "", "peer CA `FILE` for the learner, with --peer-cert")
 	flags.BoolVar(&o.TakeOver, "take-over", false, "with --with-log, "+clusterlock.TakeOverUsage)
 	flags.BoolVar(&o.Keep, "keep", false, "keep the copy's files")
