@@ -20,16 +20,21 @@ const createdDir = "/tmp/theseus-release-created"
 // The caller has reserved the recorded addresses.
 func checkCreatedCluster(t *testing.T, dir string, release version.Version) {
 	t.Helper()
-	link, holder, _ := strings.Cut(strings.TrimSpace(read(t, dir, "lock.txt")), " ")
-	run(t, dir, "rm", "-rf", createdDir, link)
+	var links []string
+	for _, line := range lines(read(t, dir, "lock.txt")) {
+		link, holder, _ := strings.Cut(line, " ")
+		run(t, dir, "ln", "-sfn", holder, link)
+		t.Cleanup(func() { _ = os.Remove(link) })
+		links = append(links, link)
+	}
+	run(t, dir, "rm", "-rf", createdDir)
 	t.Cleanup(func() {
 		killStarted(filepath.Join(createdDir, "data-local", "m1", "pid"))
-		_, _ = os.RemoveAll(createdDir), os.Remove(link)
+		_ = os.RemoveAll(createdDir)
 	})
 	run(t, dir, "mv", "-T", "created", createdDir)
 	binary := cluster.Theseus(t).Path
 	run(t, createdDir, "ln", "-s", binary, "theseus")
-	run(t, dir, "ln", "-s", holder, link)
 	theseus := func(line string) string {
 		t.Helper()
 		return run(t, createdDir, binary, strings.Fields(line+" -f cluster.yaml")...)
@@ -42,8 +47,10 @@ func checkCreatedCluster(t *testing.T, dir string, release version.Version) {
 		t.Fatalf("the lock did not stop another operator: %v\n%s", err, out)
 	}
 	theseus("cluster restart --set snapshot-count=777 --yes")
-	if _, err := os.Lstat(link); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the lock was not released: %v", err)
+	for _, link := range links {
+		if _, err := os.Lstat(link); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("the lock %s was not released: %v", link, err)
+		}
 	}
 	if !strings.Contains(read(t, createdDir, "cluster.yaml"), "snapshot-count=777") {
 		t.Error("the restart did not keep its setting")

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"theseus/internal/etcd/version"
 	"theseus/internal/ops/backup/status"
 	"theseus/internal/ops/commands/cluster/known"
 	"theseus/internal/ops/inventory"
@@ -35,7 +36,7 @@ func checkHistory(t *testing.T, dir string) {
 }
 
 // checkArchiveRecords reads the status report, the damage record and the index of that member's archive.
-func checkArchiveRecords(t *testing.T, dir string) {
+func checkArchiveRecords(t *testing.T, dir string, release version.Version) {
 	t.Helper()
 	store, err := objectstore.Open("dir:" + filepath.Join(dir, "archive"))
 	if err != nil {
@@ -52,9 +53,13 @@ func checkArchiveRecords(t *testing.T, dir string) {
 	if err := os.WriteFile(manifests[1], bytes.Repeat([]byte(" "), len(read(t, manifests[1]))), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	got := run(t, dir, cluster.Theseus(t).Path, "backup", "get", "n", "--archive", "dir:archive", "--revision", "8")
+	revision := "8"
+	if release.AtLeast(version.V(0, 9, 0)) { // its restore has raised the revision
+		revision = "1000000008"
+	}
+	got := run(t, dir, cluster.Theseus(t).Path, "backup", "get", "n", "--archive", "dir:archive", "--revision", revision)
 	if !strings.Contains(got, "1\n") {
-		t.Errorf("revision 8 has %q", got)
+		t.Errorf("revision %s has %q", revision, got)
 	}
 }
 

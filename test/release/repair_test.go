@@ -56,20 +56,20 @@ func checkEditRecord(t *testing.T, dir string) {
 	}
 }
 
-// checkRepairJournal resumes the release's repair, and then serves the data that the release has copied aside.
+// checkRepairJournal repeats the release's repair, whose new plan takes the place of the journal. It then serves the
+// data that the release has copied aside.
 func checkRepairJournal(t *testing.T, dir string) {
 	t.Helper()
 	home := installRecorded(t, dir, "repaired")
 	aside := only(t, home+"/r1/.theseus-aside-*-copy")
-	run(t, home, "cp", "-a", aside, filepath.Join(dir, "aside"))
-	begin := lines(read(t, home, "upgrade-repaired", "journal.jsonl"))[0]
+	recorded := strings.TrimRight(read(t, home, "upgrade-repaired", "journal.jsonl"), "\x00")
 
 	run(t, home, cluster.Theseus(t).Path, "upgrade", "--to", home+"/3.5/etcd", "--yes")
 	checkServes(t, "repaired", "http://127.0.91.44:2379")
-	if after := read(t, home, "upgrade-repaired", "journal.jsonl"); !strings.HasPrefix(after, begin) {
-		t.Errorf("the release's journal was not resumed:\n%s", after)
+	if after := read(t, only(t, home+"/upgrade-repaired/*-journal.jsonl")); !strings.HasPrefix(after, recorded) {
+		t.Errorf("the archived journal lacks records of the release:\n%s", after)
 	}
-	if got := keys(t, start(t, filepath.Join(dir, "aside")), 0); got != "repaired=1@2" {
+	if got := keys(t, start(t, aside), 0); got != "repaired=1@2" {
 		t.Errorf("the copy has the keys %s", got)
 	}
 }

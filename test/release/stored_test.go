@@ -33,7 +33,7 @@ func TestStored(t *testing.T) {
 			checkArchive(t, dir, release)
 			if release.AtLeast(version.V(0, 6, 0)) {
 				checkHistory(t, filepath.Join(dir, "history"))
-				checkArchiveRecords(t, filepath.Join(dir, "history"))
+				checkArchiveRecords(t, filepath.Join(dir, "history"), release)
 				checkKnownHosts(t, dir)
 			}
 			if release.AtLeast(version.V(0, 3, 0)) {
