@@ -51,6 +51,10 @@ func (t *taking) testimony(ctx context.Context, image string) []manifest.Witness
 	var wg sync.WaitGroup
 	var compacted atomic.Bool
 	for i, endpoint := range t.o.Witnesses {
+		if found := t.unnamedAt(endpoint); found != nil && found.Differs { // it may never reach the revision
+			all[i] = *found
+			continue
+		}
 		wg.Go(func() {
 			all[i] = manifest.Witness{Endpoint: endpoint}
 			if err := t.witness(ctx, &all[i], image); err != nil {
@@ -76,9 +80,6 @@ func (t *taking) testimony(ctx context.Context, image string) []manifest.Witness
 func (t *taking) witness(ctx context.Context, w *manifest.Witness, image string) error {
 	if f, differs := t.revisions.Differs(w.Endpoint); differs {
 		return errors.New("its data differs: " + f.Why)
-	}
-	if found := t.unnamedAt(w.Endpoint); found != nil && found.Differs { // it may never reach the revision
-		return errors.New(found.Err)
 	}
 	member, err := t.status(ctx, w.Endpoint)
 	if err != nil {
