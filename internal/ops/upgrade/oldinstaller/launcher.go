@@ -164,6 +164,9 @@ func (s *site) hidesChanges(start manual.Start) bool {
 // be out of use, or compute the right one.
 func (s *site) startTraps(start manual.Start, byHand bool) []Trap {
 	fixes := s.lineEdits(start)
+	if start.Other && len(fixes) == 0 && launch.Computed(start.Launch.Call.Program) { // its path is only inferred
+		start.Other, start.Exists = false, false
+	}
 	t := Trap{Kind: Script, Why: otherSettings(start.File), Fatal: start.Exists, unseen: true}
 	edit := start.Edit(s.binary(), s.command() != s.binary())
 	switch {

@@ -32,6 +32,19 @@ func TestSettingsThatNoEditReaches(t *testing.T) {
 	}
 }
 
+// A script for several members is not edited. It blocks the upgrade only if its program is certain, or a flag would fail.
+func TestScriptThatComputesItsProgram(t *testing.T) {
+	for command, blocks := range map[string]bool{"./bin/etcd": true, `"$d/bin/etcd"`: false, `"$d/bin/etcd" --debug`: true} {
+		p := newPlainMember(t)
+		write(t, p.dir+"/start.sh", "#!/bin/sh\nd=$(home)\nfor n in $(names); do "+command+` --name "$n" --data-dir "$d/k$n" & done`)
+		m := p.member(Upgraded, removeDebug)
+		m.Planned = p.route[2]
+		if found := m.Find(t.Context()); slices.ContainsFunc(found, Blocks) != blocks {
+			t.Errorf("%s: got %+v", command, found)
+		}
+	}
+}
+
 // The search finds a script below the member's directory, and another cluster's beside it.
 func TestInitScriptAndAnotherCluster(t *testing.T) {
 	p := newPlainMember(t)
