@@ -70,7 +70,7 @@ func (v *verb) outcomeOfFindings(remarks []plan.Remark) outcome.Report {
 
 // tryHosts finds the named hosts that do not respond, if v only reads. The outcome of a change follows from its goal.
 func (s *source) tryHosts(v *verb) {
-	if v.dryRun || v.change == nil || s.purpose == visits {
+	if reads := v.dryRun || v.change == nil || s.purpose == visits; reads && len(s.logins) > 0 {
 		ctx, stop := untilStopped()
 		defer stop()
 		v.unanswered = s.conn.Unanswered(ctx, s.logins, v.inv)
