@@ -3,6 +3,8 @@ package replica
 import (
 	"cmp"
 	"slices"
+
+	"theseus/internal/etcd/facts"
 )
 
 // TermGap makes every log of a rebuilt cluster newer than every log of the old one.
@@ -20,9 +22,9 @@ type Log struct {
 }
 
 // Compare orders logs as a Raft election does: by the term of the last entry, then by its index.
-func (l Log) Compare(other Log) int {
-	return cmp.Or(cmp.Compare(l.LastTerm, other.LastTerm), cmp.Compare(l.LastIndex, other.LastIndex))
-}
+func (l Log) Compare(other Log) int { return l.last().Compare(other.last()) }
+
+func (l Log) last() facts.Position { return facts.Position{Term: l.LastTerm, Index: l.LastIndex} }
 
 // NeverLed reports whether the log has only the entries of term 1, which bootstrap a cluster.
 func (l Log) NeverLed() bool { return l.LastTerm <= 1 }

@@ -43,7 +43,7 @@ type source struct {
 
 // choose returns the site whose data has every acknowledged write. An upgrade gives up nothing, so whatever needs the
 // operator's choice is left to a recovery.
-func choose(sites []site, command func(words ...string) advice.Next) (source, error) {
+func choose(sites []site, clusterCommand func(words ...string) advice.Next) (source, error) {
 	faults := errors.Join(lists.Map(sites, func(s site) error { return s.fault })...)
 	all := lists.Map(replayed(sites), rebuild.Replayed.Copy)
 	anyLed := slices.ContainsFunc(all, func(c replica.Copy) bool { return !c.NeverLed() })
@@ -62,8 +62,8 @@ func choose(sites []site, command func(words ...string) advice.Next) (source, er
 		return source{}, fmt.Errorf("no member's data can be read: %w", faults)
 	case c.Conflict != "":
 		return source{}, verdict.No(c.Conflict, advice.Or(
-			advice.Stepsf("find out which data is right, and keep it with %s", command("recover", "--from", "NAME")),
-			advice.Stepsf("restore a backup with %s", command("restore", "--at", "TIME"))))
+			advice.Stepsf("find out which data is right, and keep it with %s", clusterCommand("recover", "--from", "NAME")),
+			advice.Stepsf("restore a backup with %s", clusterCommand("restore", "--at", "TIME"))))
 	case !c.Complete:
 		few := fmt.Errorf("the data of only %d of %d voters can be used, so writes may be missing", c.Read, len(member.Voters(best.db.Members)))
 		return source{}, errors.Join(few, faults)
