@@ -8,6 +8,7 @@ import (
 
 	"theseus/internal/base/advice"
 	"theseus/internal/base/lists"
+	"theseus/internal/etcd/facts"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/cli/consent"
@@ -102,12 +103,8 @@ func (j *restoreJob) examine(ctx context.Context, env *frame.Env, sites []site, 
 }
 
 // beyondArchive returns what the members have or may have beyond the archive's latest state.
-func (d restorePlan) beyondArchive(sites []site, from origin, command commandLine) (all []forfeit) {
+func (d restorePlan) beyondArchive(sites []site, from origin, keep advice.Next) (all []forfeit) {
 	latest, serving := from.point(), d.serves
-	keep := advice.Or(advice.Stepsf("keep that with `%s`", command("recover")), goBack(from.Revision, command))
-	if d.Serving {
-		keep = goBack(from.Revision, command)
-	}
 	// A cluster that serves has every write of its history, so a lower revision is of another.
 	if serving > 1 && (serving < latest.Revision || replica.WrittenSince(latest.Revision, serving)) {
 		all = append(all, lose(fmt.Sprintf("the cluster has writes that the archive lacks: it is at revision %d, and the archive ends at %d",
@@ -135,6 +132,19 @@ func (d restorePlan) beyondArchive(sites []site, from origin, command commandLin
 	return all
 }
 
+// keepNewer returns the ways to keep the members' newer data. It is zero if the cluster serves that data already.
+func (d restorePlan) keepNewer(sites []site, file string, command commandLine) advice.Next {
+	voters := lists.Filter(sites, func(s site) bool { return !s.Standby })
+	intact := lists.Filter(voters, func(s site) bool { return s.Usage.HasWAL && s.Fault == "" })
+	switch {
+	case d.Serving:
+		return advice.Next{}
+	case len(intact) >= facts.Quorum(len(voters)):
+		return advice.Stepsf("keep that by ending the outage, whose cause `%s` shows", advice.Command("top", "--once", "-f", file))
+	}
+	return advice.Stepsf("keep that with `%s`", command("recover"))
+}
+
 func goBack(revision int64, command commandLine) advice.Next {
 	return advice.Stepsf("go back to the archived state with `%s`", command("restore", "--revision", strconv.FormatInt(revision, 10)))
 }
@@ -144,7 +154,8 @@ func (j *restoreJob) weighNewer(env *frame.Env, p *frame.Plan, d *restorePlan, s
 	if !j.wantsLatest() {
 		return nil
 	}
-	losses := d.beyondArchive(sites, from, j.command(env))
+	command := j.command(env)
+	losses := d.beyondArchive(sites, from, advice.Or(d.keepNewer(sites, env.File, command), goBack(from.Revision, command)))
 	d.Keeps = len(losses) == 0
 	return j.giveUp(env.Ask, p, d.Revision, losses)
 }
