@@ -82,7 +82,8 @@ func (l *literal) reached(p *Process) bool {
 // finished reports whether p has come to the end of its run, even if its result is incomplete. What is missing then
 // shows in top, which the operator runs after the goal.
 func (p *Process) finished() bool {
-	return p.Code == 0 || (p.Code != Killed && p.ending != "" && len(p.advice()) == 0)
+	ended := p.ending != "" || strings.Contains(p.Output(), "nothing to do") // which needs no journal
+	return p.Code == 0 || (p.Code != Killed && ended && len(p.advice()) == 0)
 }
 
 // reconsider makes a healthy cluster the goal, if a loss has made the errand pointless. A replacement that was
