@@ -2,6 +2,7 @@
 # batches, and begins no further batch after a failure. Each host of the inventory stands for one cluster.
 #
 # The keywords of a play do not see the inventory's variables, so the first play sorts the clusters into two groups.
+# Those are in no fixed order, but their intersections with etcd_clusters are in the inventory's.
 - name: Find the clusters that have a target
   hosts: etcd_clusters
   gather_facts: false
@@ -12,13 +13,13 @@
       changed_when: false
 
 - name: Report the etcd versions
-  hosts: "{{ 'theseus_to_report' if 'theseus_to_report' in groups else '!all' }}"
+  hosts: "{{ 'etcd_clusters:&theseus_to_report' if 'theseus_to_report' in groups else '!all' }}"
   gather_facts: false
   roles:
     - theseus_upgrade
 
 - name: Upgrade etcd
-  hosts: "{{ 'theseus_to_upgrade' if 'theseus_to_upgrade' in groups else '!all' }}"
+  hosts: "{{ 'etcd_clusters:&theseus_to_upgrade' if 'theseus_to_upgrade' in groups else '!all' }}"
   gather_facts: false
   strategy: linear # the free strategy ignores max_fail_percentage
   serial: >-
