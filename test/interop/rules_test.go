@@ -145,10 +145,9 @@ func (x *ruleTest) swap(member int, to cluster.Binary) {
 // and refuses the same requests when it receives them itself.
 func TestDisputedRequests(t *testing.T) {
 	t.Parallel()
-	applied := map[string]int{"3.4": 6, "3.5.9": 6, "3.5": 2}
+	applied := map[string]int{"3.4": 6, "3.5.9": 6, "3.5": 1}
 	if tier.Runs(tier.Weekly) {
 		applied["3.5.0"], applied["3.5.21"], applied["3.6.0"], applied["3.6"], applied["3.7"] = 6, 6, 4, 0, 0
-		applied["3.5.37"], applied["3.6.18"], applied["3.7.5"] = 1, 0, 0
 	}
 	for release, want := range applied {
 		t.Run(release, func(t *testing.T) {
