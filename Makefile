@@ -16,7 +16,7 @@ HELM4_VERSION := v4.3.3
 HELM4       := $(CURDIR)/build/tools/$(HELM4_VERSION)/helm
 HELM        := $(CURDIR)/build/tools/$(HELM_VERSION)/helm
 # The nested modules that CI compiles anyway. The others have very large dependencies.
-LINT_MODULES := . packaging test/browser
+LINT_MODULES := . packaging test/external/browser
 # The linter reports only lines that are new since release 0.2.0. Its own diff would take a moved file for a new one.
 # A copy of git's index lets ours include untracked files.
 LINT_BASE   := 1e57e85
@@ -35,9 +35,9 @@ GO_TEST      = $(STRICT) $(RUNNER) test
 BUILT        = THESEUS_BINARY=$(or $(THESEUS_BINARY),$(CURDIR)/build/theseus)
 # One summary of several targets, which all run even if one fails. `make -n` runs a line that has
 # $(MAKE) in it, so this must work before the runner is built.
-STEPS        = $(GO) run ./test/runner steps
+STEPS        = $(GO) run ./test/tools/runner steps
 UNIT         = $$($(GO) list ./... | grep -v /test/)
-QUICK        = -short -vet off -p 4 $(or $(PACKAGES),$(UNIT) ./test/smoke ./test/tidy)
+QUICK        = -short -vet off -p 4 $(or $(PACKAGES),$(UNIT) ./test/server/smoke ./test/tools/tidy)
 # CI tests these with the race detector and the assertions. It leaves out four packages whose tests are slow with both; the gate has them.
 SERVER       = $$($(GO) list -deps ./embed ./internal/ops/commands/proxy | grep ^theseus/ | grep -vxE '.*/(mvcc|backend|wal|machine)')
 TOOLS        = $$($(GO) list ./... | grep -v /test/ | grep -vxF "$(SERVER)")
@@ -46,15 +46,15 @@ OTHER_TESTS  = $$($(GO) list ./test/... | grep -vxF $(LONG:%=-e theseus/test/%))
 # alternate with those that keep both cores busy.
 INTEGRATION := $(addprefix ./test/,interop clusterops installs upgrade operator recovery faults opsim catalogue sim ...)
 
-# The suites of `make nightly`. test/nightly checks that together they run every test.
+# The suites of `make nightly`. test/tools/nightly checks that together they run every test.
 LONG   := interop faults clusterops operator opsim procedures recovery upgrade installs emergencies packages release
 FULL   := full-unit $(LONG:%=full-%)
-# dist-check runs test/packages, with the packages built.
+# dist-check runs test/hosts/packages, with the packages built.
 SUITES := check browser $(filter-out full-packages,$(FULL)) other-tests soak interop-newest etcd-suite robustness \
 	k8s-suite k8s-objects k8s-apiserver k8s-cluster ecosystem archives nerdctl dist-check prove fuzz mutants flaky vulnerabilities
 
 # The parts of `make gate`, in the order in which they start. Those that keep both cores busy alternate with those that
-# mostly wait. Split one that takes more than an hour on two cores. test/nightly checks that together they run the
+# mostly wait. Split one that takes more than an hour on two cores. test/tools/nightly checks that together they run the
 # release tier, and all that `make test` runs.
 ALL_PARTS  := gate-alone gate-installs-failed gate-packages gate-upgrade-rest gate-tools gate-installs-upgrade gate-clusterops-rest \
 	gate-release gate-unit gate-upgrade-apply gate-server gate-installs-migrate gate-recovery gate-clusterops-systemd gate-installs-rest \
@@ -79,14 +79,14 @@ build: ## build the binary, build/theseus
 	$(GO) build -o build/theseus ./cmd/theseus
 
 runner:
-	@$(GO) build -o $(RUNNER) ./test/runner
+	@$(GO) build -o $(RUNNER) ./test/tools/runner
 
 run: build ## run one member on loopback, with data in ./data
 	./build/theseus serve --data-dir $(DATA)
 
 demo: RELEASES = 3.4 3.5 3.6 3.7
 demo: build peers ## upgrade a real etcd cluster from 3.4 to 3.7, past a release that crashes, and back, migrate it to Theseus, and recover from two lost disks
-	$(GO) run ./test/demo
+	$(GO) run ./test/tools/demo
 
 fmt: ## format all Go files
 	$(GO_FILES) | xargs -0 gofmt -l -w
@@ -131,7 +131,7 @@ unit-tools: build runner ## run the tests of the other packages, without the rac
 check: build vet staticcheck lint unit ## build, run the static checks and the package tests
 
 peers: ## build real etcd 2.3 to 3.7, nine other patch releases and 3.8's alpha (RELEASES="3.5 3.5.9" for some)
-	./test/interop/peers/build.sh $(RELEASES)
+	./test/harness/peers/build.sh $(RELEASES)
 
 # The etcd releases build at a low priority, beside the static checks.
 test: ## run what CI runs: vet, lint, the package tests, the short form of the tests under test/, and the browser tests
@@ -159,29 +159,29 @@ gate-unit: peers build runner
 	$(RACE_TEST) -count 1 -timeout 30m $$($(GO) list ./... | grep -v /test/ | grep -vxF "$$($(GO) list $(RELEASE_UNIT))")
 gate-tools: peers build runner vet lint
 	THESEUS_TIER=release $(RACE_TEST) -count 1 -timeout 1h -p 1 $(RELEASE_UNIT)
-gate-server: SELECT = -p 2 ./test/interop ./test/operator ./test/faults $(OTHER_TESTS)
+gate-server: SELECT = -p 2 ./test/server/interop ./test/server/operator ./test/server/faults $(OTHER_TESTS)
 gate-server: helm
 # The last part of a package skips what the others run, so a new test always belongs to one.
-gate-upgrade-apply: SELECT = -parallel 1 -run 'TestApply|TestRollback|TestThere' ./test/upgrade
-gate-upgrade-rest: SELECT = -parallel 1 -skip 'TestApply|TestRollback|TestThere' ./test/upgrade
-gate-installs-migrate: SELECT = -run TestMatrix ./test/installs
-gate-installs-upgrade: SELECT = -run TestUpgrade ./test/installs
-gate-installs-failed: SELECT = -run TestFailedUpgrade ./test/installs
-gate-installs-rest: SELECT = -skip 'TestMatrix|TestUpgrade|TestFailedUpgrade' ./test/installs
-gate-emergencies-systemd: SELECT = -run TestMatrix/systemd ./test/emergencies
-gate-emergencies-rest: SELECT = -skip TestMatrix/systemd ./test/emergencies
-gate-clusterops-killed: SELECT = -run Killed ./test/clusterops
-gate-clusterops-systemd: SELECT = -run OnSystemd ./test/clusterops
-gate-clusterops-rest: SELECT = -skip 'Killed|OnSystemd' ./test/clusterops
-gate-recovery: SELECT = -parallel 4 ./test/recovery
-gate-procedures: SELECT = ./test/procedures
+gate-upgrade-apply: SELECT = -parallel 1 -run 'TestApply|TestRollback|TestThere' ./test/commands/upgrade
+gate-upgrade-rest: SELECT = -parallel 1 -skip 'TestApply|TestRollback|TestThere' ./test/commands/upgrade
+gate-installs-migrate: SELECT = -run TestMatrix ./test/hosts/installs
+gate-installs-upgrade: SELECT = -run TestUpgrade ./test/hosts/installs
+gate-installs-failed: SELECT = -run TestFailedUpgrade ./test/hosts/installs
+gate-installs-rest: SELECT = -skip 'TestMatrix|TestUpgrade|TestFailedUpgrade' ./test/hosts/installs
+gate-emergencies-systemd: SELECT = -run TestMatrix/systemd ./test/hosts/emergencies
+gate-emergencies-rest: SELECT = -skip TestMatrix/systemd ./test/hosts/emergencies
+gate-clusterops-killed: SELECT = -run Killed ./test/commands/clusterops
+gate-clusterops-systemd: SELECT = -run OnSystemd ./test/commands/clusterops
+gate-clusterops-rest: SELECT = -skip 'Killed|OnSystemd' ./test/commands/clusterops
+gate-recovery: SELECT = -parallel 4 ./test/commands/recovery
+gate-procedures: SELECT = ./test/server/procedures
 gate-release: SELECT = ./test/release
 $(GATE_TESTS): peers build runner
 	$(RELEASE_TEST) $(SELECT)
 
 # gate-server runs the fixed seeds of test/sim.
 gate-simulators: peers build runner
-	$(RELEASE_TEST) ./test/opsim
+	$(RELEASE_TEST) ./test/sim/opsim
 	@$(MAKE) prove TIME=3m
 
 # The second build starts with empty caches. The weekly run repeats it for every target.
@@ -201,14 +201,14 @@ prove-server:
 	$(GO) run ./test/sim/prove $(if $(TIME),-time $(TIME),-seed $(SEED))
 
 prove-commands:
-	$(GO) test -count 1 -timeout 0 -v -run '^TestSearch$$' ./test/opsim -scenario '$(SCENARIO)' $(if $(TIME),-time $(TIME),-seed $(SEED))
+	$(GO) test -count 1 -timeout 0 -v -run '^TestSearch$$' ./test/sim/opsim -scenario '$(SCENARIO)' $(if $(TIME),-time $(TIME),-seed $(SEED))
 
 interop-full: ## run the long form of every matrix; needs root, Docker, postgresql and debootstrap (`make full-upgrade` runs one)
 	@$(STEPS) $(MAKE) $(FULL)
 
 full-unit: PACKAGES = -p 1 $(UNIT)
-full-recovery: PACKAGES = -parallel 4 ./test/recovery
-full-upgrade: PACKAGES = -parallel 1 ./test/upgrade
+full-recovery: PACKAGES = -parallel 4 ./test/commands/recovery
+full-upgrade: PACKAGES = -parallel 1 ./test/commands/upgrade
 full-packages: helm
 $(FULL): full-%: peers build runner
 	THESEUS_TIER=weekly $(BUILT) $(GO_TEST) -vet off -count 1 -timeout 2h $(or $(PACKAGES),./test/$*)
@@ -217,32 +217,32 @@ other-tests: peers build runner helm ## run the tests under test/ that have no f
 	THESEUS_TIER=weekly $(BUILT) $(GO_TEST) -vet off -count 1 -p 2 -timeout 40m $(OTHER_TESTS)
 
 soak: runner ## check that ten minutes of full load on busy cores cause no election
-	THESEUS_SOAK=10m $(GO_TEST) -vet off -count 1 -timeout 20m -v -run '^TestSoak$$' ./test/faults
+	THESEUS_SOAK=10m $(GO_TEST) -vet off -count 1 -timeout 20m -v -run '^TestSoak$$' ./test/server/faults
 
 interop-newest: build runner ## run the differential test against the newest etcd patches that the module proxy has
-	releases=$$(./test/interop/peers/newest.sh) && ./test/interop/peers/build.sh $$releases && \
+	releases=$$(./test/harness/peers/newest.sh) && ./test/harness/peers/build.sh $$releases && \
 		THESEUS_RELEASES="$$releases" THESEUS_TIER=weekly \
-		$(GO_TEST) -count 1 -timeout 30m -parallel 2 -v -run '^TestDifferential$$' ./test/interop
+		$(GO_TEST) -count 1 -timeout 30m -parallel 2 -v -run '^TestDifferential$$' ./test/server/interop
 
 etcd-suite: peers build ## run etcd's own tests against Theseus and etcd, and compare (ONLY=common/TestKV selects tests)
-	$(GO) run ./test/suite $(if $(ONLY),-run '$(ONLY)')
+	$(GO) run ./test/external/suite $(if $(ONLY),-run '$(ONLY)')
 
 robustness: RELEASES = 3.6
 robustness: peers build ## run etcd's robustness scenarios against Theseus; needs an idle machine (ONLY=Regression selects some)
-	$(GO) run ./test/suite -robustness -j 1 -run '$(value ONLY)'
+	$(GO) run ./test/external/suite -robustness -j 1 -run '$(value ONLY)'
 
 etcd-quick: build
-	$(GO) run ./test/suite -quick
+	$(GO) run ./test/external/suite -quick
 
 k8s-suite: build runner ## run the Kubernetes API server's storage and watch cache tests against Theseus (ONLY=TestList selects tests)
-	cd test/kubernetes && GOWORK=off THESEUS=$(CURDIR)/build/theseus $(GO_TEST) -vet off -count 1 -timeout 30m $(if $(ONLY),-run '$(ONLY)') \
+	cd test/external/kubernetes && GOWORK=off THESEUS=$(CURDIR)/build/theseus $(GO_TEST) -vet off -count 1 -timeout 30m $(if $(ONLY),-run '$(ONLY)') \
 		. k8s.io/apiserver/pkg/storage/etcd3 k8s.io/apiserver/pkg/storage/cacher k8s.io/apiserver/pkg/storage/storagebackend/factory
 
 ecosystem: build runner ## run the etcd client code of CoreDNS, Traefik and Vault against Theseus
-	cd test/ecosystem && GOWORK=off THESEUS=$(CURDIR)/build/theseus $(GO_TEST) -vet off -count 1 -timeout 5m ./...
+	cd test/external/ecosystem && GOWORK=off THESEUS=$(CURDIR)/build/theseus $(GO_TEST) -vet off -count 1 -timeout 5m ./...
 
 archives: build peers runner ## test backups against a real S3 server and a Google Cloud Storage emulator; builds both first
-	cd test/s3 && GOWORK=off $(GO) build -o $(CURDIR)/build/s3 .
+	cd test/external/s3 && GOWORK=off $(GO) build -o $(CURDIR)/build/s3 .
 	GOBIN=$(CURDIR)/build $(GO) install github.com/fsouza/fake-gcs-server@v1.56.1
 	S3_SERVER=$(CURDIR)/build/s3 GCS_SERVER=$(CURDIR)/build/fake-gcs-server $(GO_TEST) -vet off -count 1 -timeout 10m ./internal/ops/objectstore ./internal/ops/backup -run 'S3|GCS'
 
@@ -254,35 +254,35 @@ systemd: peers runner ## test the systemd executor with a real systemd in a cont
 	THESEUS_TIER=weekly $(GO_TEST) -vet off -count 1 -timeout 30m -v -run TestSystemd ./internal/ops/host/executor/systemd
 
 browser: build runner ## test the console in Debian's chromium (SHOTS=DIR saves screenshots)
-	cd test/browser && GOWORK=off THESEUS=$(CURDIR)/build/theseus $(GO_TEST) -vet off -count 1 -timeout 15m ./...
+	cd test/external/browser && GOWORK=off THESEUS=$(CURDIR)/build/theseus $(GO_TEST) -vet off -count 1 -timeout 15m ./...
 
 k8s-objects: runner ## compare the decoder of Kubernetes objects with k8s.io/api (THESEUS_REWRITE=1 updates its schema)
-	cd test/kubernetes/apiserver && GOWORK=off $(GO_TEST) -mod=mod -vet off -count 1 ./objects
+	cd test/external/kubernetes/apiserver && GOWORK=off $(GO_TEST) -mod=mod -vet off -count 1 ./objects
 
 k8s-apiserver: build runner ## upgrade and roll back etcd 3.5 under real kube-apiservers; building each takes a quarter of an hour (APISERVERS=v1.34.4 selects one)
-	./test/interop/peers/build.sh 3.5
-	for version in $(APISERVERS); do ./test/k8scluster/build.sh build/kubernetes apiserver $$version || exit; done
-	cd test/kubernetes/apiserver && GOWORK=off THESEUS_BINARY=$(CURDIR)/build/theseus APISERVERS="$(APISERVERS)" $(GO_TEST) -mod=mod -vet off -count 1 -timeout 30m -v
+	./test/harness/peers/build.sh 3.5
+	for version in $(APISERVERS); do ./test/hosts/k8scluster/build.sh build/kubernetes apiserver $$version || exit; done
+	cd test/external/kubernetes/apiserver && GOWORK=off THESEUS_BINARY=$(CURDIR)/build/theseus APISERVERS="$(APISERVERS)" $(GO_TEST) -mod=mod -vet off -count 1 -timeout 30m -v
 
-# test/k8scluster names the same two versions.
+# test/hosts/k8scluster names the same two versions.
 k8s-cluster: ARCH = amd64
 k8s-cluster: build runner dist $(HELM4) ## test on real Kubernetes nodes, with kubeadm and Helm 3 and 4; needs root and Docker (ONLY=TestCluster selects tests)
-	./test/interop/peers/build.sh 3.5 3.5.9 3.6 3.7
-	./test/k8scluster/build.sh build/kubernetes node v1.34.4
-	./test/k8scluster/build.sh build/kubernetes upgrade v1.35.4
+	./test/harness/peers/build.sh 3.5 3.5.9 3.6 3.7
+	./test/hosts/k8scluster/build.sh build/kubernetes node v1.34.4
+	./test/hosts/k8scluster/build.sh build/kubernetes upgrade v1.35.4
 	THESEUS_KUBERNETES=$(CURDIR)/build/kubernetes THESEUS_DIST=$(CURDIR)/build/dist THESEUS_BINARY=$(CURDIR)/build/theseus \
-		HELM=$(CURDIR)/build/kubernetes/v1.34.4/bin/helm HELM4=$(HELM4) $(GO_TEST) -vet off -count 1 -p 1 -timeout 2h -v $(if $(ONLY),-run '$(ONLY)') ./test/k8scluster/...
+		HELM=$(CURDIR)/build/kubernetes/v1.34.4/bin/helm HELM4=$(HELM4) $(GO_TEST) -vet off -count 1 -p 1 -timeout 2h -v $(if $(ONLY),-run '$(ONLY)') ./test/hosts/k8scluster/...
 
 bench-apiserver: build peers ## benchmark Theseus and etcd 3.7 under the first of APISERVERS, with 50,000 pods (PODS=500 ROUNDS=1)
-	./test/k8scluster/build.sh build/kubernetes apiserver $(firstword $(APISERVERS))
-	cd test/kubernetes/apiserver && GOWORK=off THESEUS_BINARY=$(CURDIR)/build/theseus APISERVERS="$(APISERVERS)" THESEUS_PODS=$(PODS) THESEUS_ROUNDS=$(ROUNDS) \
+	./test/hosts/k8scluster/build.sh build/kubernetes apiserver $(firstword $(APISERVERS))
+	cd test/external/kubernetes/apiserver && GOWORK=off THESEUS_BINARY=$(CURDIR)/build/theseus APISERVERS="$(APISERVERS)" THESEUS_PODS=$(PODS) THESEUS_ROUNDS=$(ROUNDS) \
 		$(GO) test -mod=mod -vet off -timeout 2h -run '^$$' -bench . -benchtime 1x
 
 fuzz: runner ## run every fuzz test for 30 seconds
-	@$(STRICT) $(RUNNER) steps ./test/fuzz.sh 30s
+	@$(STRICT) $(RUNNER) steps ./test/tools/fuzz.sh 30s
 
 mutants: peers ## reintroduce known bugs one at a time and check that a test catches each (ONLY=07 selects some)
-	$(GO) run ./test/mutants $(if $(ONLY),-run '$(ONLY)')
+	$(GO) run ./test/tools/mutants $(if $(ONLY),-run '$(ONLY)')
 
 docs: ## regenerate the flag, command, metric and finding-code references in docs/reference
 	THESEUS_REWRITE=1 $(GO) test -vet off -count 1 -p 1 -run '^TestReference' ./config ./cmd/theseus ./embed ./internal/ops/backup ./internal/ops/judge/finding ./internal/ops/commands/proxy
@@ -303,10 +303,10 @@ bench bench-quick bench-graphs bench-large: build peers ## benchmark against etc
 
 bench-commands: RELEASES = 3.5 3.6 3.7
 bench-commands: build peers ## time each operator command beside the same job by hand; needs runit and sshd (ONLY='^300MB/ssh/cluster' selects rows, V=1 shows their output)
-	THESEUS_ONLY='$(value ONLY)' $(BUILT) $(GO) test -vet off -timeout 0 $(if $(V),-v) -run '^$$' -bench . -benchtime 1x ./test/commandbench
+	THESEUS_ONLY='$(value ONLY)' $(BUILT) $(GO) test -vet off -timeout 0 $(if $(V),-v) -run '^$$' -bench . -benchtime 1x ./test/bench/commandbench
 
 bench-upgrade: build peers ## measure each member's downtime in a migration, with a warm or a cold page cache; needs root (ONLY=warm, GB=0.2)
-	THESEUS_GB=$(GB) THESEUS_BINARY=$(CURDIR)/build/theseus $(GO) test -vet off -timeout 2h -run '^$$' -bench 'LargeUpgrade/$(ONLY)' -benchtime 1x ./test/upgrade
+	THESEUS_GB=$(GB) THESEUS_BINARY=$(CURDIR)/build/theseus $(GO) test -vet off -timeout 2h -run '^$$' -bench 'LargeUpgrade/$(ONLY)' -benchtime 1x ./test/commands/upgrade
 
 bench-salvage: build peers ## time and memory of a best-effort salvage, and a comparison with bbolt surgery (GB=1, VALUE=1100)
 	$(GO) build -o build/bbolt go.etcd.io/bbolt/cmd/bbolt
@@ -335,10 +335,10 @@ workflows: ## check the GitHub workflows with actionlint
 	$(GO) run $(ACTIONLINT)
 
 portable: build runner ## test on Linux the fallbacks that the macOS build uses; needs root, Docker and debootstrap
-	./test/interop/peers/build.sh 3.5
+	./test/harness/peers/build.sh 3.5
 	$(GO) build -tags portable -o build/portable/theseus ./cmd/theseus
 	THESEUS_BINARY=$(CURDIR)/build/portable/theseus $(GO_TEST) -tags portable -vet off -count 1 -timeout 20m \
-		./internal/base/platform ./internal/storage/vfs/... ./internal/ops/backup/scratch ./test/smoke ./test/portable
+		./internal/base/platform ./internal/storage/vfs/... ./internal/ops/backup/scratch ./test/server/smoke ./test/hosts/portable
 
 helm: $(HELM) ## build Helm, for the tests of the chart
 	@ln -sf $(HELM) build/helm
@@ -353,7 +353,7 @@ $(HELM4):
 dist-check: RELEASES = 3.5
 dist-check: dist peers build runner workflows portable helm ## check that the packages build reproducibly, install them, and publish them to a registry on loopback
 	./packaging/twice.sh $(or $(TWICE),$(ARCH))
-	THESEUS_TIER=release THESEUS_DIST=$(CURDIR)/build/dist $(BUILT) $(GO_TEST) -count 1 -v -timeout 2h ./test/packages
+	THESEUS_TIER=release THESEUS_DIST=$(CURDIR)/build/dist $(BUILT) $(GO_TEST) -count 1 -v -timeout 2h ./test/hosts/packages
 
 help: ## list the targets
 	@sed -n 's/^\([a-z][a-z0-9 -]*\):.*## /\1: /p' Makefile

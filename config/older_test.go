@@ -8,7 +8,7 @@ import (
 
 	. "theseus/config"
 	"theseus/internal/etcd/setting"
-	"theseus/test/compat"
+	"theseus/test/harness/compat"
 )
 
 // sample is a value that an etcd of the flag's time took, by the kind of the flag.

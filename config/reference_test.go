@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/test/generated"
+	"theseus/test/harness/generated"
 )
 
 // TestReferenceFlags keeps docs/reference/flags.md equal to the flag table.

@@ -23,7 +23,7 @@ import (
 	"theseus/internal/etcd/lockpb"
 	"theseus/internal/serving/authservice"
 	"theseus/internal/serving/fair"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // admitting is a member with a rate limits file and an audit log.

@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/config"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestDiscoveredPeersName: whose certificate a new member demands of those that it found by

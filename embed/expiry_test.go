@@ -17,7 +17,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"theseus/config"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // secureSingle configures one member with https on both ports, and no certificates yet.

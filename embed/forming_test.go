@@ -19,7 +19,7 @@ import (
 	"theseus/config"
 	"theseus/internal/etcd/api"
 	"theseus/internal/serving/rpc"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestRequestsWaitForNewCluster sends requests of every protocol to the first member of two, and

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"theseus/config"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // freeURL is a loopback address on which nobody listens.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"theseus/config"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // journalSocket is where systemd takes log entries.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"theseus/config"
-	"theseus/test/generated"
+	"theseus/test/harness/generated"
 )
 
 // TestReferenceMetrics keeps docs/reference/metrics.md equal to what a running member registers.

@@ -24,8 +24,8 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"theseus/config"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // trust is what the members of a test read their certificates and keys from.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestUnitNeverGivesUp checks the section too: systemd ignores the setting anywhere else.

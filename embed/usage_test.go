@@ -16,7 +16,7 @@ import (
 
 	"theseus/config"
 	"theseus/internal/etcd/loadstats"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestRejectedCertificateIsRecorded(t *testing.T) {

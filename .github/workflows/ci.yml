@@ -69,7 +69,7 @@ jobs:
         uses: actions/cache@v4
         with:
           path: build/peers
-          key: peers-${{ matrix.command == '.ci/run' }}-${{ hashFiles('test/interop/peers/**') }}
+          key: peers-${{ matrix.command == '.ci/run' }}-${{ hashFiles('test/harness/peers/**') }}
       - id: go
         run: go env GOCACHE GOMODCACHE | { echo 'caches<<END'; cat; echo END; } >>"$GITHUB_OUTPUT"
       - name: Restore the modules, compiled packages and tools

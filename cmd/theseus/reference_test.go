@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/cli/help"
-	"theseus/test/generated"
+	"theseus/test/harness/generated"
 )
 
 // sharedFlagsHint is the pointer to the parent's flags that every subcommand's help repeats.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // What the packages may allocate before main begins. Each etcdctl of each script pays for

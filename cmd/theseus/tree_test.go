@@ -12,7 +12,7 @@ import (
 
 	"theseus/internal/ops/cli/connflag"
 	"theseus/internal/ops/cli/help"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // invoke runs a command line, whose first word is the program, and returns both its output streams.

@@ -3,7 +3,7 @@
 # port 2380. It opens all other ports: if your own policies restrict them, delete its second rule.
 # docs/operate/helm.md has a step for after the first start.
 #
-# Generated from packaging/chart/theseus by TestSample in test/k8scluster/chart.
+# Generated from packaging/chart/theseus by TestSample in test/hosts/k8scluster/chart.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

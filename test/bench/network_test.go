@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	harness "theseus/test/cluster"
+	harness "theseus/test/harness/cluster"
 )
 
 func TestNetworkScenarios(t *testing.T) {

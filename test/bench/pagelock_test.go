@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"theseus/internal/base/platform"
-	harness "theseus/test/cluster"
+	harness "theseus/test/harness/cluster"
 )
 
 func TestLockedFileFollowsItsSize(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	programs "theseus/test/cluster"
+	programs "theseus/test/harness/cluster"
 )
 
 func TestEtcdWithTLSGetsAnHTTPPort(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // jobContainer mounts a file in a private /var/run, as GitHub mounts its Docker socket into a job's container.

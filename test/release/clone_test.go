@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"theseus/embed"
-	"theseus/test/cluster"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // TestInstallAndEmbed runs the commands and the program of go-api.md on a clone of

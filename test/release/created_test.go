@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"theseus/internal/etcd/version"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // createdDir is where record.sh ran `cluster create`. The inventory and the lock depend on that path.

@@ -8,7 +8,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // checkLineage asks for the latest state of an archive whose cluster lost its data between two backups. Their

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // run runs a command in dir and returns its standard output.

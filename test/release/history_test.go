@@ -13,7 +13,7 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/objectstore"
 	"theseus/internal/storage/timeline"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // checkHistory starts a member that the release restored. It must stay in that history.

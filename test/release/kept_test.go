@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // pinnedDir is where record.sh upgraded one member. The journal has that path.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // recordedHost is the peer address that record.sh gave to member m1, m2, m3 or m4.

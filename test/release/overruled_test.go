@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // checkOverruledPeer starts two members, and then the forced etcd that calls them removed. They have taken no write

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"theseus/embed"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestProgram builds and runs ./program in a module of its own, where it cannot import an internal package.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/upgrade/report"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // only returns the one file that matches a pattern.

@@ -12,8 +12,8 @@ import (
 
 	"theseus/internal/base/wait"
 	"theseus/internal/etcd/version"
-	"theseus/test/cluster"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // handover runs commands with a release's binary, kills them, and resumes them with the current one.

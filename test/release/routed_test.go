@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // installRecorded moves an upgraded member to where record.sh had it, and fills its programs again. The caller has

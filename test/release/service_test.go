@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"theseus/internal/etcd/version"
-	"theseus/test/cluster"
-	"theseus/test/hosts"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosts"
 )
 
 // TestBackupService takes over the unit, inventory and login that a release installed for its backup service.

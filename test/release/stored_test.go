@@ -17,7 +17,7 @@ import (
 
 	"theseus/internal/consensus/startup/dataloss"
 	"theseus/internal/etcd/version"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestStored opens, with the current binary, what record.sh made each release write.

@@ -12,7 +12,7 @@ import (
 
 	"theseus/embed"
 	"theseus/internal/etcd/version"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // headings returns the version headings of the changelog, newest first.

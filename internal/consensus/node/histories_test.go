@@ -15,7 +15,7 @@ import (
 	"theseus/internal/storage/timeline"
 	"theseus/internal/storage/vfs/vfstest"
 	"theseus/internal/storage/wal"
-	"theseus/test/tier"
+	"theseus/test/harness/tier"
 )
 
 // What an operator does to one member.

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"theseus/internal/etcd/raftpb"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 func unhex(t testing.TB, s string) []byte {

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"theseus/internal/etcd/raftpb"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // callee is a peer with a host name, and a member that calls it. Its /wait responds when the test says so.

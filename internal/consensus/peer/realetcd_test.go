@@ -25,8 +25,8 @@ import (
 	"theseus/internal/consensus/peer"
 	"theseus/internal/etcd/raftpb"
 	"theseus/internal/storage/wal"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // machine is the least that raft needs: it remembers what was applied.
@@ -244,7 +244,7 @@ func TestBesideRealEtcd(t *testing.T) {
 	}
 	for _, binary := range binaries {
 		if v := versionOf(binary); v == "3.0.0" || v == "3.1.0" {
-			continue // takes no put before the cluster has a version, which only a whole member names: test/interop has it
+			continue // takes no put before the cluster has a version, which only a whole member names: test/server/interop has it
 		}
 		t.Run(filepath.Base(filepath.Dir(binary)), func(t *testing.T) {
 			b := startBeside(t, binary)

@@ -7,7 +7,7 @@ import (
 
 	"theseus/internal/consensus/peer"
 	"theseus/internal/etcd/version"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestIsRemovedAtEtcd asks the survivor of a forced new cluster, in old and new etcd releases.

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // A filter on the writer's socket drops the acknowledgements, as a firewall in front of the peer port does.

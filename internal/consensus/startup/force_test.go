@@ -24,7 +24,7 @@ import (
 	"theseus/internal/etcd/hexid"
 	"theseus/internal/etcd/raftpb"
 	"theseus/internal/statemachine/member"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 func must(t *testing.T, err error) {

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"theseus/test/encodings"
+	"theseus/test/harness/encodings"
 )
 
 // checkEntries sends a random request of every kind that an entry can hold through the steps of

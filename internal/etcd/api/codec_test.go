@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"theseus/test/encodings"
+	"theseus/test/harness/encodings"
 )
 
 // decoded are the types that Unmarshal reads by hand, and one that it does not.

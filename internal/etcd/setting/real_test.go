@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"theseus/test/cluster"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 var releases = []string{"2.3", "3.0", "3.1", "3.2", "3.3", "3.4", "3.5", "3.6", "3.7"}

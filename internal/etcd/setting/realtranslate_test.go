@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"theseus/internal/etcd/version"
-	"theseus/test/cluster"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // samples are values with which all flags of a release start together. Flags that are not here get one of their kind.

@@ -26,8 +26,8 @@ import (
 	"theseus/internal/statemachine/auth"
 	"theseus/internal/statemachine/authstate"
 	"theseus/internal/storage/backend"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 var cheapPasswords = []string{"--bcrypt-cost", "4"}

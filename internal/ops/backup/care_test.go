@@ -19,7 +19,7 @@ import (
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/retention"
 	"theseus/internal/ops/objectstore"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestCare has Run take many full backups, remove those that nothing needs, and prove what is

@@ -7,7 +7,7 @@ import (
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/commands/backupcmd"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestGetAndDiffDecode(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"theseus/internal/ops/backup"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // TestLatestCountsOnlyGoodBackups damages two backups, one after the other.

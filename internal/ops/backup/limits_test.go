@@ -16,7 +16,7 @@ import (
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/commands/backupcmd"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // rewrite overwrites one key n times with 100 kB, and returns the last revision.

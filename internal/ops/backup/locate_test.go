@@ -13,7 +13,7 @@ import (
 
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/objectstore"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // identityFile writes a new age key and returns its path.

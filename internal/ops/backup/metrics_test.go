@@ -9,7 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/ops/backup"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestMetricsAfterRestart restarts Run while the cluster is down. The age of the last backup

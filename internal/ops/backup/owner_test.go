@@ -12,8 +12,8 @@ import (
 	"theseus/internal/ops/backup/ownership"
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/commands/backupcmd"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // expect runs a command line, and checks its exit code and a part of its output.

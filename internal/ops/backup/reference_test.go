@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"theseus/test/generated"
+	"theseus/test/harness/generated"
 )
 
 // TestReferenceMetrics keeps docs/reference/metrics.md equal to what `backup run` registers.

@@ -15,7 +15,7 @@ import (
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/manifest"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestARestoreRaisesTheRevisionAndKeepsThePin(t *testing.T) {

@@ -17,9 +17,9 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/internal/ops/backup"
-	"theseus/test/archivetest"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/archivetest"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // service is a process of backup run, with its files in dir.

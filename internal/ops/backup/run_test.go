@@ -29,9 +29,9 @@ import (
 	"theseus/internal/storage/backend"
 	"theseus/internal/storage/vfs"
 	"theseus/internal/storage/vfs/vfstest"
-	"theseus/test/archivetest"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/archivetest"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // change makes n transactions, and a few revisions of other kinds, and returns the last.

@@ -9,7 +9,7 @@ import (
 
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/objectstore"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestSealed takes a backup that only its key opens, and that everybody can list.

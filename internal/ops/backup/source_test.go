@@ -16,7 +16,7 @@ import (
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/objectstore"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // coldStore counts requests, and refuses to read anything from the year 2020.

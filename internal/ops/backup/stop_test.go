@@ -13,8 +13,8 @@ import (
 
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/objectstore"
-	"theseus/test/archivetest"
-	"theseus/test/cluster"
+	"theseus/test/harness/archivetest"
+	"theseus/test/harness/cluster"
 )
 
 // hangingStore does not respond to the first write of a segment with a lease.

@@ -8,8 +8,8 @@ import (
 
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/status"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 func TestSupersededClusterReturns(t *testing.T) {

@@ -24,8 +24,8 @@ import (
 	"theseus/internal/ops/data/offline"
 	"theseus/internal/storage/vfs"
 	"theseus/internal/storage/vfs/vfstest"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // fill writes keys, overwrites, deletes and compacts, so that an image has all there is.

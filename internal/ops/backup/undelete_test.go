@@ -12,7 +12,7 @@ import (
 	"theseus/internal/ops/backup/undelete"
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/commands/backupcmd"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // succeeds runs a command and returns its standard output.

@@ -9,7 +9,7 @@ import (
 
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/commands/backupcmd"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestTakeThroughOneEndpointAsksTheOthers(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 	"theseus/internal/ops/client/v2client"
 	"theseus/internal/ops/client/v2tree"
 	"theseus/internal/ops/commands/backupcmd"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func v2Of(m *cluster.Member) v2tree.Source {

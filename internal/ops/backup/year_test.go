@@ -27,8 +27,8 @@ import (
 	"theseus/internal/ops/backup/retention"
 	"theseus/internal/statemachine/lease"
 	"theseus/internal/storage/backend"
-	"theseus/test/short"
-	"theseus/test/tier"
+	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 var yearSeed = flag.Uint64("year-seed", 1, "the first seed of TestYear")

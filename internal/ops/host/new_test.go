@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 // TestNew is about what an inventory may say of a host.

@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/short"
 )
 
 // deb makes a package with a member's program, and returns its file.

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // TestPause: what a client sends to a port that is paused arrives when the pause is over,

@@ -12,7 +12,7 @@ import (
 	"theseus/internal/etcd/setting"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/launch"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 const commands = `cluster: test

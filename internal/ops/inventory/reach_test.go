@@ -20,8 +20,8 @@ import (
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/host/hostshell"
-	"theseus/test/cluster"
-	"theseus/test/sshd"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/sshd"
 )
 
 // versionPage returns a member's /version, or the error.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/test/generated"
+	"theseus/test/harness/generated"
 )
 
 // TestReferenceInventory requires a table row in docs/reference/inventory.md for every key.

@@ -10,7 +10,7 @@ import (
 	"theseus/internal/storage/vfs"
 )
 
-// World replaces everything outside a command's process. Only the simulator in test/opsim supplies
+// World replaces everything outside a command's process. Only the simulator in test/sim/opsim supplies
 // one. A nil World is the real one.
 //
 // A package that reaches the outside in another way declares its own interface, and uses the World

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/objectstore"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestGCS(t *testing.T) {

@@ -21,7 +21,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"theseus/internal/ops/objectstore"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestS3(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 
 	"theseus/internal/ops/host/hostshell"
 	"theseus/internal/ops/objectstore"
-	"theseus/test/sshd"
+	"theseus/test/harness/sshd"
 )
 
 func TestSSH(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"theseus/internal/ops/judge/finding"
 	"theseus/internal/ops/review/input"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 func TestKillByName(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 	"theseus/internal/ops/judge/finding"
 	"theseus/internal/ops/review/input"
 	"theseus/internal/ops/review/model"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // rewriting says that the golden files are to be written anew, by datadriven's flag.

@@ -10,7 +10,7 @@ import (
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/review/input"
 	"theseus/internal/ops/review/model"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 func TestMarksInsideScript(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"theseus/internal/etcd/version"
 	"theseus/internal/statemachine/applied"
 	"theseus/internal/statemachine/machine"
-	"theseus/test/statetest"
+	"theseus/test/harness/statetest"
 )
 
 const (

@@ -25,7 +25,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	quick "theseus/test/short"
+	quick "theseus/test/harness/short"
 )
 
 // service is grpc-go's interop test service on our front.

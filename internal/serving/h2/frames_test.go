@@ -17,7 +17,7 @@ import (
 	"golang.org/x/net/http2/hpack"
 	"google.golang.org/grpc"
 
-	quick "theseus/test/short"
+	quick "theseus/test/harness/short"
 )
 
 // peerConn is a client that says exactly what a test wants.

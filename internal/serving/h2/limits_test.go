@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/net/http2"
 
-	quick "theseus/test/short"
+	quick "theseus/test/harness/short"
 )
 
 // Requests that never end may not hold more than their share; the stream that goes

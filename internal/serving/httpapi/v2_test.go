@@ -14,7 +14,7 @@ import (
 	v2store "theseus/internal/statemachine/v2/store"
 )
 
-// The whole v2 API is tested against real etcd in test/interop.
+// The whole v2 API is tested against real etcd in test/server/interop.
 
 // TestV2ListingsWait: a flat directory can be as large as the store, so its listing waits like a
 // recursive one. A single key does not.

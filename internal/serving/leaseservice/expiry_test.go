@@ -9,7 +9,7 @@ import (
 
 	"theseus/internal/etcd/api"
 	"theseus/internal/serving/leaseservice/timers"
-	"theseus/test/statetest"
+	"theseus/test/harness/statetest"
 )
 
 // pass advances the fake clock, and waits until the member has done what was due.

@@ -22,7 +22,7 @@ import (
 	"theseus/internal/statemachine/applied"
 	"theseus/internal/statemachine/lease"
 	"theseus/internal/statemachine/machine"
-	"theseus/test/statetest"
+	"theseus/test/harness/statetest"
 )
 
 const electionTimeout = time.Second

@@ -11,7 +11,7 @@ import (
 	"theseus/internal/etcd/api"
 	"theseus/internal/etcd/version"
 	"theseus/internal/statemachine/lease"
-	"theseus/test/statetest"
+	"theseus/test/harness/statetest"
 )
 
 func TestGrantAvoidsRestoredIDs(t *testing.T) {

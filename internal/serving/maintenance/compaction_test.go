@@ -14,7 +14,7 @@ import (
 	"theseus/internal/statemachine/machine"
 	"theseus/internal/statemachine/mvcc"
 	"theseus/internal/storage/backend"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 func TestPauseOfACompaction(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 	"theseus/internal/storage/backend"
 	"theseus/internal/storage/vfs"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 func TestRefills(t *testing.T) {

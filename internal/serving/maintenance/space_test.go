@@ -18,7 +18,7 @@ import (
 	"theseus/internal/storage/backend"
 	"theseus/internal/storage/vfs"
 	"theseus/internal/storage/vfs/vfstest"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // stored is a member that has a file, its machine, and nothing else.

@@ -18,7 +18,7 @@ import (
 
 	"theseus/internal/etcd/electionpb"
 	"theseus/internal/etcd/lockpb"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the golden file of answers from a real etcd 3.7")

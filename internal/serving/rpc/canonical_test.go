@@ -14,7 +14,7 @@ import (
 	"theseus/internal/etcd/raftpb"
 	"theseus/internal/serving/server"
 	"theseus/internal/storage/wal"
-	"theseus/test/encodings"
+	"theseus/test/harness/encodings"
 )
 
 type loggedCall struct {

@@ -16,7 +16,7 @@ import (
 	"theseus/internal/serving/server"
 	"theseus/internal/storage/vfs"
 	"theseus/internal/storage/vfs/vfstest"
-	quick "theseus/test/short"
+	quick "theseus/test/harness/short"
 )
 
 // contest is one lock or election on a member whose log can be frozen.

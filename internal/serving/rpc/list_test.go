@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"theseus/internal/serving/server"
-	quick "theseus/test/short"
+	quick "theseus/test/harness/short"
 )
 
 // TestListFromTheFile: an answer that is under way stays what it was, whatever becomes of its keys

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestCheckTxnAsReal asks a real etcd 3.7 whether random transactions conflict, and

@@ -11,7 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func must(t *testing.T, err error) {

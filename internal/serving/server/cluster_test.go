@@ -21,7 +21,7 @@ import (
 	"theseus/internal/consensus/startup"
 	"theseus/internal/etcd/api"
 	"theseus/internal/etcd/version"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // testMember is one member in this process, on loopback sockets.

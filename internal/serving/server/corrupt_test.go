@@ -21,7 +21,7 @@ import (
 	"theseus/internal/serving/corruption"
 	"theseus/internal/serving/corruption/decide"
 	"theseus/internal/serving/maintenance"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // checking are options of members that look often.

@@ -15,7 +15,7 @@ import (
 	"theseus/internal/serving/maintenance"
 	"theseus/internal/storage/vfs"
 	"theseus/internal/storage/vfs/vfstest"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // faultyDisk fails or stalls the writes to some of a member's files.

@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"theseus/internal/storage/backend"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // TestFlipIsFenced: a flipped bit among the values is found when the file is opened. The

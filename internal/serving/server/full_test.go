@@ -10,7 +10,7 @@ import (
 
 	"theseus/internal/storage/vfs"
 	"theseus/internal/storage/vfs/vfstest"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // TestFullDisk fills the disk under the log and under the database while a member runs,

@@ -14,7 +14,7 @@ import (
 	"theseus/internal/consensus/peer"
 	"theseus/internal/etcd/hexid"
 	"theseus/internal/serving/corruption"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // TestDatabaseIsForMembers: who reaches the peer port and knows everything that it tells

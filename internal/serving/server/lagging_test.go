@@ -13,7 +13,7 @@ import (
 	"theseus/internal/serving/authservice"
 	"theseus/internal/serving/inflight"
 	"theseus/internal/serving/watch"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // lag keeps a member from applying anything until the returned function is called. Raft

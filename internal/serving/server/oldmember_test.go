@@ -14,7 +14,7 @@ import (
 	"theseus/internal/etcd/api"
 	"theseus/internal/etcd/version"
 	"theseus/internal/statemachine/applied"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // newer are the entries that a server of 3.4 cannot apply and that this member, whose

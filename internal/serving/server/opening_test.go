@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"theseus/internal/consensus/peer"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // TestExchangedDirectories starts a member on the directory of another.

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"theseus/internal/storage/snap"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // contents maps every file below dir to a digest of what it holds.

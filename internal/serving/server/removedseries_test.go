@@ -9,7 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"theseus/internal/etcd/hexid"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 func TestARemovedMemberLeavesNoCorruptionSeries(t *testing.T) {

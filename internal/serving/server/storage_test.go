@@ -21,7 +21,7 @@ import (
 	"theseus/internal/storage/vfs"
 	"theseus/internal/storage/vfs/vfstest"
 	"theseus/internal/storage/wal"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // TestDamagedPageDoesNotLeave damages a value under a running member. Neither a client's snapshot

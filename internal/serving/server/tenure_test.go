@@ -11,7 +11,7 @@ import (
 
 	"theseus/internal/consensus/node"
 	"theseus/internal/etcd/api"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // TestRenewalNeedsQuorum: a leader that has lost its followers, and may have been deposed

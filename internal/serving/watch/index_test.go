@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // TestIndex checks the index against looking at every watcher.

@@ -18,7 +18,7 @@ import (
 
 	"theseus/internal/etcd/api"
 	"theseus/internal/statemachine/mvcc"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // dumb is a store that keeps every event in a slice.

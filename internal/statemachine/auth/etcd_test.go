@@ -21,7 +21,7 @@ import (
 
 	"theseus/internal/statemachine/auth"
 	"theseus/internal/storage/backend"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // real is a member of etcd that root talks to.

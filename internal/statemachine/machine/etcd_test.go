@@ -21,7 +21,7 @@ import (
 	"google.golang.org/protobuf/testing/protocmp"
 
 	"theseus/internal/etcd/api"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // pairing does everything twice: at a real member through its API, and here as an

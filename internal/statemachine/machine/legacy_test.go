@@ -24,7 +24,7 @@ import (
 	"theseus/internal/storage/snap"
 	"theseus/internal/storage/vfs"
 	"theseus/internal/storage/wal"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // v2Request sends one random request of the v2 API.

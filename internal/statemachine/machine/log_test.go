@@ -23,7 +23,7 @@ import (
 	"theseus/internal/statemachine/member"
 	"theseus/internal/storage/vfs"
 	"theseus/internal/storage/wal"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // rawLog makes entries that no API would let through: any user at any revision of

@@ -13,7 +13,7 @@ import (
 	"theseus/internal/etcd/raftpb"
 	"theseus/internal/etcd/version"
 	"theseus/internal/statemachine/member"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // mixedLog is a random log with everything in it that any etcd writes, beginning with

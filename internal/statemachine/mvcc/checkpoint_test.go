@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // goldenBlock is of the keys of withCheckpoint, in version 2 of the format.

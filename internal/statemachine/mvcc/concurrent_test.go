@@ -10,7 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"theseus/internal/etcd/api"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // TestReadersBesideTheWriter: every transaction gives all the keys of a group, of

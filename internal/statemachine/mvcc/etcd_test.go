@@ -18,7 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"theseus/internal/storage/backend"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestLikeEtcd gives a real member and this store the same operations: all

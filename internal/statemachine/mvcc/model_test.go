@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"theseus/internal/etcd/api"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // model is the dumb store: every state there ever was, and etcd's

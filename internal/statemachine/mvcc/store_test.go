@@ -14,7 +14,7 @@ import (
 
 	"theseus/internal/etcd/api"
 	"theseus/internal/storage/backend"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // fixture is a store on a file, with what a test needs to open it again.

@@ -17,7 +17,7 @@ import (
 
 	"theseus/internal/etcd/version"
 	"theseus/internal/statemachine/rules"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // subject is a member with authentication. The user app may read and write the key k, and write w.

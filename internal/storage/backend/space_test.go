@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // TestLittleAddressSpace: a database is opened, written and defragmented where there is less

@@ -15,7 +15,7 @@ import (
 
 	"theseus/internal/storage/boltpage"
 	"theseus/internal/storage/vfs"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // written makes a file with several levels of pages, and large values.

@@ -16,7 +16,7 @@ import (
 	"theseus/internal/storage/boltpage"
 	"theseus/internal/storage/vfs"
 	"theseus/internal/storage/vfs/vfstest"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // shape says what the records of a run look like.

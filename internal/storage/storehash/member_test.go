@@ -15,7 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/etcd/facts"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func check(t testing.TB, err error) {

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestRootLeavesFilesToTheirOwner(t *testing.T) {

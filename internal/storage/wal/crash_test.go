@@ -9,7 +9,7 @@ import (
 	"theseus/internal/etcd/raftpb"
 	"theseus/internal/storage/vfs"
 	"theseus/internal/storage/vfs/vfstest"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // journal is what a workload asked the log to keep, record by record, and how

@@ -14,7 +14,7 @@ import (
 	"theseus/internal/etcd/raftpb"
 	"theseus/internal/storage/vfs"
 	"theseus/internal/storage/vfs/vfstest"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 func readFile(t testing.TB, fs vfs.FS, name string) []byte {

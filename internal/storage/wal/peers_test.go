@@ -21,9 +21,9 @@ import (
 	"theseus/internal/etcd/raftpb"
 	"theseus/internal/storage/snap"
 	"theseus/internal/storage/vfs"
-	"theseus/test/cluster"
-	"theseus/test/short"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // A real member that a test starts, to read what it wrote and to let it read

@@ -19,7 +19,7 @@ import (
 	"theseus/internal/etcd/raftpb"
 	"theseus/internal/storage/vfs"
 	"theseus/internal/storage/vfs/vfstest"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 const dir = "/member/wal"

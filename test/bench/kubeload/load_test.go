@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestLoadOnEtcd uses real etcd, so that the client cannot share a misreading of the protocol with our server.

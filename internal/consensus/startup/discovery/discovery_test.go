@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/internal/consensus/startup/discovery"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestRecords(t *testing.T) {

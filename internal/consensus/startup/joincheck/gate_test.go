@@ -17,7 +17,7 @@ import (
 	"theseus/internal/consensus/startup"
 	"theseus/internal/consensus/startup/dataloss"
 	"theseus/internal/storage/vfs"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestBirthRecord(t *testing.T) {

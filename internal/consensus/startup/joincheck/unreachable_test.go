@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestWaitingMemberNamesTheError(t *testing.T) {

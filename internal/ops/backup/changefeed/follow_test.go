@@ -13,7 +13,7 @@ import (
 
 	"theseus/internal/ops/backup/changefeed"
 	"theseus/internal/ops/backup/segment"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 var errEnough = errors.New("enough")

@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"theseus/internal/ops/backup/segment"
-	"theseus/test/archivetest"
+	"theseus/test/harness/archivetest"
 )
 
 // TestAuthRecords stores users and roles between changes of keys, and reads both from a pack.

@@ -15,7 +15,7 @@ import (
 
 	"theseus/internal/etcd/hexid"
 	"theseus/internal/ops/backup/segment"
-	"theseus/test/archivetest"
+	"theseus/test/harness/archivetest"
 )
 
 // row is some segments that follow each other, the second of which says that nothing happened.

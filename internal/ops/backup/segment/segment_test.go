@@ -18,7 +18,7 @@ import (
 
 	"theseus/internal/etcd/hexid"
 	"theseus/internal/ops/backup/segment"
-	"theseus/test/archivetest"
+	"theseus/test/harness/archivetest"
 )
 
 var noon = time.Date(2026, 12, 19, 12, 0, 0, 0, time.UTC)

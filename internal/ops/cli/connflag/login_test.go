@@ -12,7 +12,7 @@ import (
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/survey"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestRequireLogin(t *testing.T) {

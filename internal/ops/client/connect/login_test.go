@@ -18,7 +18,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // enableAuth turns authentication on, and returns a file with root's password.

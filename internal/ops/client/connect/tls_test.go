@@ -6,7 +6,7 @@ import (
 
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestCertificateWithByteOrderMarkIsReadAgain(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 
 	"theseus/internal/etcd/facts"
 	"theseus/internal/ops/client/remote"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func must(t *testing.T, err error) {

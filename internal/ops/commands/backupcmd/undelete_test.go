@@ -12,7 +12,7 @@ import (
 
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/commands/backupcmd"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // accident is a member on which keys are deleted and restored.

@@ -19,7 +19,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/ops/inventory"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // browser is somebody at the console.

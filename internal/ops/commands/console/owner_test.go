@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"theseus/internal/ops/inventory"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 const secretJSON = `{"apiVersion":"v1","kind":"Secret","data":{"password":"c2VjcmV0"},` +

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // TestClusterHealth asks as scripts for etcdctl 3.1 to 3.5 do, with the flags of that time.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestGetDecodes(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // server starts a member at a fixed address, whose ids are then the same in every

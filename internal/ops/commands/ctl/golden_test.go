@@ -21,8 +21,8 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/internal/ops/commands/ctl"
-	"theseus/test/cluster"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // The scripts in testdata/golden are run twice, each time on a server of its own:

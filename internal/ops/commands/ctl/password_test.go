@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestInterruptedPrompt: who interrupts a command at its question for a password gets a

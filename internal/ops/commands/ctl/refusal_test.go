@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"theseus/internal/serving/rpc"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // The client's hundred attempts, 25 ms apart, take longer than 2 s. With a user, it is the login that is refused.

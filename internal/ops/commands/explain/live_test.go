@@ -20,9 +20,9 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/observe/spacescan"
 	"theseus/internal/ops/run/display"
-	"theseus/test/cluster"
-	"theseus/test/short"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // TestNamesTheBottleneck brings one trouble after the other into a real cluster, and waits

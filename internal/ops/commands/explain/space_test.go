@@ -17,7 +17,7 @@ import (
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/commands/backupcmd"
 	"theseus/internal/statemachine/space"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 const (

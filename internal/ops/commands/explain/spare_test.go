@@ -10,7 +10,7 @@ import (
 
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/observe/spacescan"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestEtcdWithManyKeysIsNotScanned gives a real etcd a metrics page that claims a number of keys.

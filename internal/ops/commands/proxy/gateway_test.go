@@ -12,7 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // named answers each line with its name and the line, on addr or on a port of its own.

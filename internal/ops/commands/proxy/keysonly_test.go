@@ -9,7 +9,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // Vitess tells a held lock from other keys by the lease in a keys-only response.

@@ -11,8 +11,8 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/internal/ops/commands/proxy"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 func must[T any](t *testing.T) func(T, error) T {

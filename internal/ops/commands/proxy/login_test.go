@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"theseus/internal/ops/commands/proxy"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestWatchWithLogin: a watch through the proxy survives a restart of the member, which forgets

@@ -3,7 +3,7 @@ package proxy
 import (
 	"testing"
 
-	"theseus/test/generated"
+	"theseus/test/harness/generated"
 )
 
 // TestReferenceMetrics keeps docs/reference/metrics.md equal to what the gRPC proxy registers.

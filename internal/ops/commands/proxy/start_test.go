@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.uber.org/zap"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestNamelessCertificate: a certificate that is renewed while the proxy runs is looked at

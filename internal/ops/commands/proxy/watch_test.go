@@ -18,9 +18,9 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"theseus/internal/ops/commands/proxy"
-	"theseus/test/cluster"
-	"theseus/test/history"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/history"
+	"theseus/test/harness/short"
 )
 
 // start runs a proxy in front of a cluster and returns its address.

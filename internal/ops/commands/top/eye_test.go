@@ -12,8 +12,8 @@ import (
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/client/ask"
 	"theseus/internal/ops/inventory"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // TestEyeFindsTheOthers names one member of a real cluster of three; one is then killed.

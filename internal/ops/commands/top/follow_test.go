@@ -10,8 +10,8 @@ import (
 	"theseus/internal/base/advice"
 	"theseus/internal/base/lists"
 	"theseus/internal/ops/inventory"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // These tests follow the advice that the commands' simulator cannot, because it has no archive files and no ctl.

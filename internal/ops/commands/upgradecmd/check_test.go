@@ -20,8 +20,8 @@ import (
 	"theseus/internal/ops/judge/finding"
 	"theseus/internal/ops/upgrade/gather"
 	"theseus/internal/ops/upgrade/plan"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // inventoryOf makes an inventory of a running cluster, which is looked at over the

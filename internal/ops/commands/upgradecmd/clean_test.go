@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"theseus/internal/ops/inventory"
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 func TestCleanAfterAnUpgrade(t *testing.T) {

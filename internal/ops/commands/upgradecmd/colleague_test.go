@@ -9,8 +9,8 @@ import (
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/run/clusterlock"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 func TestMigrateWithAVerb(t *testing.T) {

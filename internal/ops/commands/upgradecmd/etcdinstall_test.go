@@ -15,9 +15,9 @@ import (
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/upgrade/plan"
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/short"
 )
 
 // A script starts the site's own file. The member gets a newer etcd, and then the earlier one again.

@@ -14,8 +14,8 @@ import (
 	"theseus/internal/ops/judge/finding"
 	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/upgrade/plan"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // jsonLine has the keys of all lines of JSON output that the tests read.

@@ -6,7 +6,7 @@ import (
 
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/upgrade/rollout"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestFinishWithoutAnUpgrade(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"theseus/internal/ops/inventory"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // TestInit asks a real cluster that wants certificates, on a member's own host, and lets

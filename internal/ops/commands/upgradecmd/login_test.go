@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // enableAuth turns authentication on, and returns a file with root's password.

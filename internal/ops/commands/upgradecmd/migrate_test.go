@@ -11,7 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/ops/client/v2client"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestMigrateV2(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"theseus/internal/ops/upgrade/plan"
 	"theseus/internal/ops/upgrade/rollout"
 	"theseus/internal/storage/vfs"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // program runs the real binary in dir, and returns its exit code and output.

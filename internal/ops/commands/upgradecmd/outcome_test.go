@@ -9,7 +9,7 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/judge/finding"
 	"theseus/internal/ops/upgrade/plan"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestADryRunEndsWithTheComparisonThatItLeftOut(t *testing.T) {

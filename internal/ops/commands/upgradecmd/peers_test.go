@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // tlsPeers is a running cluster with TLS between its members, and its inventory.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestPointOfNoReturn uses etcd 3.3, to which the cluster version cannot be downgraded.

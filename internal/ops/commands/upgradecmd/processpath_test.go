@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/inventory"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 func TestProgramOfAPlainProcess(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"theseus/internal/ops/cli/runcli"
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/inventory"
-	"theseus/test/hosttest"
-	"theseus/test/short"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/short"
 )
 
 func TestUpgradeTo_findsAProcessRestartedByHand(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 
 	"theseus/internal/ops/judge/finding"
 	"theseus/internal/ops/upgrade/plan"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // Every line with --to VERSION that gets past its flags must have --releases, or it would download from GitHub.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/client/v2client"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestV2Warnings covers an open v2 API beside v3 authentication, and bytes that are not UTF-8.

@@ -11,7 +11,7 @@ import (
 
 	"theseus/internal/ops/data/offline"
 	"theseus/internal/storage/backend"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestCopiesVerifyChecksums: no command turns a member's damaged database into one with valid checksums.

@@ -11,8 +11,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // edit changes the bytes of the first file that a pattern below dir matches.

@@ -16,7 +16,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"theseus/internal/ops/data/offline"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func succeeds(t *testing.T, stdin []byte, args ...string) string {

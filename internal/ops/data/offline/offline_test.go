@@ -20,7 +20,7 @@ import (
 
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/data/offline"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // result is what one run of a tool left.

@@ -10,7 +10,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // restoreAll restores a snapshot into every member of a cluster that has not started.

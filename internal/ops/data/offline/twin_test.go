@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/data/offline"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestTwin makes a cluster of its own out of a member's directory: it has the log and the data,

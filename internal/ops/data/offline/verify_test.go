@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // etcd 2.3 has no database, and v2 requests leave that of 3.0 behind the snapshot.

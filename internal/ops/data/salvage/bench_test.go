@@ -20,7 +20,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/storage/boltpage"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 const megabyte = 1_000_000

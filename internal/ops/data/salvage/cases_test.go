@@ -16,8 +16,8 @@ import (
 
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/data/salvage"
-	"theseus/test/cluster"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // restoredMember has 100 keys from before its log, and then 20 that are in its log too.

@@ -15,8 +15,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"theseus/test/cluster"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // TestSeededDamage damages pages, sectors and bits of the databases, the logs and a backup that etcd has written.

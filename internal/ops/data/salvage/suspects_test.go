@@ -11,7 +11,7 @@ import (
 
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/data/salvage"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestZeroedValues(t *testing.T) {

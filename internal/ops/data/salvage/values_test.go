@@ -14,7 +14,7 @@ import (
 
 	"theseus/internal/base/lists"
 	"theseus/internal/ops/data/salvage"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func valueOf(key string) string { return "value of " + key + strings.Repeat(".", 1500) }

@@ -25,7 +25,7 @@ import (
 	"theseus/internal/ops/data/offline"
 	"theseus/internal/ops/data/salvage"
 	"theseus/internal/storage/boltpage"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 const dbFile = "member/snap/db"

@@ -9,7 +9,7 @@ import (
 	"theseus/internal/base/lists"
 	"theseus/internal/etcd/setting"
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 func TestFileFollowsSettings(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 
 	"theseus/internal/etcd/setting"
 	"theseus/internal/ops/host/launch"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func must(t *testing.T, err error) {

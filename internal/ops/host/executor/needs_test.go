@@ -14,8 +14,8 @@ import (
 
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/hostshell"
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
 )
 
 func TestVersionCommand(t *testing.T) {

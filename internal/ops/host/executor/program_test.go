@@ -9,7 +9,7 @@ import (
 
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/launch"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 // TestLooksLikeMember tells members from etcd's other programs.

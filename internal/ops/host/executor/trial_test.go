@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/host/launch"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // definedAs is a stopped member with a definition.

@@ -12,8 +12,8 @@ import (
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/host/volume"
 	"theseus/internal/storage/vfs"
-	"theseus/test/short"
-	"theseus/test/tier"
+	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 func TestSwapRefusesChangedFiles(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/host/volume"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // wantCopy compares a copy with the files that it should have, besides its marker.

@@ -18,10 +18,10 @@ import (
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/volume"
-	"theseus/test/cluster"
-	"theseus/test/short"
-	"theseus/test/sshd"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
+	"theseus/test/harness/sshd"
+	"theseus/test/harness/tier"
 )
 
 func must(t *testing.T, err error) {

@@ -8,7 +8,7 @@ import (
 
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/host/volume"
-	"theseus/test/tier"
+	"theseus/test/harness/tier"
 )
 
 var beforeLink = tree{"d/member/snap/db": "db", "w/0.wal": "0"}

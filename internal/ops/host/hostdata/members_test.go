@@ -16,8 +16,8 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/internal/ops/host"
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
 )
 
 // single returns the client URL and the flags of a cluster of one member.

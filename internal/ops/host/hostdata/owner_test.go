@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/host"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestMissingDataDirectoryGoesToTheMember(t *testing.T) {

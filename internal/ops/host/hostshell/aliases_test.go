@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"theseus/test/sshd"
+	"theseus/test/harness/sshd"
 )
 
 func TestAliasNames(t *testing.T) {

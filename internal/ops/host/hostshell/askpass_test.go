@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"theseus/internal/base/shellquote"
-	"theseus/test/sshd"
+	"theseus/test/harness/sshd"
 )
 
 const passwordOnly = "PasswordAuthentication yes\nKbdInteractiveAuthentication no\n"

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 type writerFunc func([]byte) (int, error)

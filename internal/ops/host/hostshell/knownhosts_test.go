@@ -15,7 +15,7 @@ import (
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/knownhosts"
 
-	"theseus/test/sshd"
+	"theseus/test/harness/sshd"
 )
 
 func publicLine(key ssh.PublicKey) string {

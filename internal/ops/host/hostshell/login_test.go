@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"theseus/test/sshd"
+	"theseus/test/harness/sshd"
 )
 
 // startWithLogin starts an sshd that runs the script login in its directory, with the client's command as $1.

@@ -15,9 +15,9 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"theseus/test/cluster"
-	"theseus/test/sshd"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/sshd"
+	"theseus/test/harness/tier"
 )
 
 // configured is a real sshd whose user has an ssh_config.

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"theseus/test/sshd"
+	"theseus/test/harness/sshd"
 )
 
 func TestRefusedLoginIsNotRepeated(t *testing.T) {

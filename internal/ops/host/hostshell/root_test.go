@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"theseus/test/sshd"
+	"theseus/test/harness/sshd"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func lookPath(t *testing.T, program string) string {

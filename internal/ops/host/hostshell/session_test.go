@@ -6,7 +6,7 @@ import (
 	"io"
 	"testing"
 
-	"theseus/test/sshd"
+	"theseus/test/harness/sshd"
 )
 
 // TestCancelSparesOtherCommands cancels a command that does not exit, beside one that must go on.

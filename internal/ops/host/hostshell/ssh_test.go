@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/crypto/ssh/agent"
 
-	"theseus/test/sshd"
+	"theseus/test/harness/sshd"
 )
 
 func shellOf(t *testing.T, s *sshd.Server) *Shell {

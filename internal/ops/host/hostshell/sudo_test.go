@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"theseus/test/sshd"
+	"theseus/test/harness/sshd"
 )
 
 func sudoShell(t *testing.T, server *sshd.Server) *Shell {

@@ -17,7 +17,7 @@ import (
 	"theseus/internal/etcd/setting"
 )
 
-// These values must match packaging/image. The tests in test/packages start the real image.
+// These values must match packaging/image. The tests in test/hosts/packages start the real image.
 const (
 	Marker  = "THESEUS_IMAGE=1"     // in the environment of every container of the image
 	Etcd    = "/usr/local/bin/etcd" // a link to the program

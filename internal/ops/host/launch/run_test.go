@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // The help of docker is the oracle for which options take a value.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // An executor replaces the word at ProgramAt on a host.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"theseus/internal/storage/vfs"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func openssl(t *testing.T, args string) {

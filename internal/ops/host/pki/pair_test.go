@@ -10,7 +10,7 @@ import (
 
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/storage/vfs"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestReplacePairAndPutItBack(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 var (

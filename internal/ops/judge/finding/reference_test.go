@@ -3,7 +3,7 @@ package finding
 import (
 	"testing"
 
-	"theseus/test/generated"
+	"theseus/test/harness/generated"
 )
 
 // TestReferenceFindingCodes keeps docs/reference/finding-codes.md equal to the two code tables.

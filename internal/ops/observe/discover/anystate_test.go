@@ -5,8 +5,8 @@ import (
 	"os/exec"
 	"testing"
 
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
 )
 
 // service returns the directory of a runit service for a command.

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 // rancherNode writes the files of a server below $top, from the certificates in $pki.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/observe/hostscan"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 func TestMeantCluster(t *testing.T) {

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
-	"theseus/test/short"
-	"theseus/test/sshd"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/short"
+	"theseus/test/harness/sshd"
 )
 
 // lab has sites that all use the addresses 192.0.2.N. A site is a network namespace without a way out, and a host is

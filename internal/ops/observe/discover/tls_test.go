@@ -13,8 +13,8 @@ import (
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/observe/hostscan"
-	"theseus/test/cluster"
-	"theseus/test/sshd"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/sshd"
 )
 
 // TestInitOverSSH starts from a host whose member has mutual TLS from a CA that the operator has never seen.

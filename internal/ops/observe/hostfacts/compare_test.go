@@ -11,7 +11,7 @@ import (
 	"theseus/internal/base/platform"
 	"theseus/internal/etcd/facts"
 	"theseus/internal/ops/host/executor"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func localReader(t *testing.T, spec executor.Spec) *reader {

@@ -23,7 +23,7 @@ import (
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/hostshell"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // stopped returns the reader of a plain process that does not run.

@@ -6,7 +6,7 @@ import (
 
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 func TestWhichDefinitionsNeedNoSudo(t *testing.T) {

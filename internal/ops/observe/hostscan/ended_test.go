@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"theseus/internal/ops/host"
-	"theseus/test/hosttest"
-	"theseus/test/short"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/short"
 )
 
 func TestFilesOfAProcessThatHasEnded(t *testing.T) {

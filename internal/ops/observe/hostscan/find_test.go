@@ -10,8 +10,8 @@ import (
 
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
-	"theseus/test/short"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/short"
 )
 
 // TestKeeper reads control groups as hosts of several kinds show them.

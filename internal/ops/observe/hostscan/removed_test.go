@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
 )
 
 func TestComposeProjectIsFoundAfterDown(t *testing.T) {

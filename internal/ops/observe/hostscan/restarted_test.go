@@ -7,8 +7,8 @@ import (
 
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
-	"theseus/test/short"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/short"
 )
 
 func TestRecordRestarted(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"theseus/internal/base/lists"
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/host/hostshell"
-	"theseus/test/hosttest"
-	"theseus/test/sshd"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/sshd"
 )
 
 func TestHiddenSettingsAreNotDefaults(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"theseus/internal/base/lists"
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/host/executor"
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
 )
 
 // chain parses command lines that "<" separates, the parent first. One that begins with "*" is shared.

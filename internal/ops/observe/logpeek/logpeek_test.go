@@ -11,7 +11,7 @@ import (
 	"theseus/internal/etcd/facts"
 	"theseus/internal/ops/client/v2client"
 	"theseus/internal/ops/client/v2tree"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestExamine compares the replay of a running etcd's files with what it serves.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/inventory"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestHash_login asks a real etcd that was started anew, and knows no login of before.

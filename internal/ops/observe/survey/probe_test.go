@@ -7,7 +7,7 @@ import (
 
 	"theseus/internal/etcd/facts"
 	"theseus/internal/ops/inventory"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestAStoppedMemberIsNotAwaited(t *testing.T) {

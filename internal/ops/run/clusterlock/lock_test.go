@@ -13,7 +13,7 @@ import (
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/inventory"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // site is three members on this machine.

@@ -22,7 +22,7 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/run/runner"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // fakeHost is a member's host. Unless a field says otherwise, it reaches every other one.

@@ -21,9 +21,9 @@ import (
 
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/hostshell"
-	"theseus/test/cluster"
-	"theseus/test/short"
-	"theseus/test/sshd"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
+	"theseus/test/harness/sshd"
 )
 
 // networkWith is this machine as a remote host that has the basic utilities and these tools.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestReach(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 
 	"theseus/internal/etcd/facts"
 	"theseus/internal/ops/inventory"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestEveryVersionIsAsked holds the questions to all that there is: none may fail for

@@ -6,7 +6,7 @@ import (
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/run/health"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // A leader that is elected before the last member has started sets cluster version 3.0, for a few seconds.

@@ -10,7 +10,7 @@ import (
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/inventory"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // stoppedFacts gathers the facts of a member that is down, as if its next start ran program.

@@ -12,7 +12,7 @@ import (
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/inventory"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 // plainMember is a process with the flag --debug, which its upgrade removes.

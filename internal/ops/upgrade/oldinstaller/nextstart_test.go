@@ -9,7 +9,7 @@ import (
 
 	"theseus/internal/base/lists"
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 // These members go from etcd 3.6 to 3.7 and back, while their launchers are not what the tool has left.

@@ -14,7 +14,7 @@ import (
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/launch"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 // trip takes a plain process over a route as a run does. Its start script is read by a real shell.

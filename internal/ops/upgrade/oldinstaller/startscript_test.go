@@ -11,7 +11,7 @@ import (
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/inventory"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 func TestProcessIsHandedBackToItsScript(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/inventory"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func localSite(t *testing.T) *site {

@@ -12,8 +12,8 @@ import (
 	"theseus/internal/ops/host/executor/process/profile"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/upgrade/gather"
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
 )
 
 // openDir returns a temporary directory that every user can enter.

@@ -23,8 +23,8 @@ import (
 	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/upgrade/gather"
 	"theseus/internal/ops/upgrade/plan"
-	"theseus/test/cluster"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // Only a port that requires a certificate in every release may keep the member's settings.

@@ -15,7 +15,7 @@ import (
 	"theseus/internal/ops/upgrade/gather"
 	"theseus/internal/ops/upgrade/rehearsal"
 	"theseus/internal/storage/vfs"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // script writes a program that tells the version of another and then does its own.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/backup/manifest"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // TestGuard lets the tool's end of the pipe close, as the kernel does for one that was

@@ -10,7 +10,7 @@ import (
 	"theseus/internal/ops/run/clusterlock"
 	"theseus/internal/ops/upgrade/gather"
 	"theseus/internal/storage/vfs"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestRehearseWithLog begins copies with the cluster's own log, which a learner has brought: all

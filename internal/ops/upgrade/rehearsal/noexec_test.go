@@ -9,7 +9,7 @@ import (
 
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/host/executor"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestProgramInANoexecCacheIsCopied(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/upgrade/gather"
-	"theseus/test/cluster"
-	"theseus/test/sshd"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/sshd"
 )
 
 func must(t *testing.T, err error) {

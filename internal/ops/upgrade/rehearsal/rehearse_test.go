@@ -21,8 +21,8 @@ import (
 	"theseus/internal/ops/run/journal"
 	"theseus/internal/ops/upgrade/plan"
 	"theseus/internal/ops/upgrade/rollout"
-	"theseus/test/cluster"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // describeCluster starts a cluster of real processes and writes its inventory.

@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 func TestNoexecIsAnObstacleForFetchedPrograms(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 	"theseus/internal/etcd/facts"
 	"theseus/internal/ops/upgrade/plan"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 // TestTwins holds the twins of certificates against what a verifier says of the real ones:

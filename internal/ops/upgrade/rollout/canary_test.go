@@ -9,8 +9,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/ops/inventory"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // TestCanary_stalled tells a gap once, and none for clusters that cannot be moved

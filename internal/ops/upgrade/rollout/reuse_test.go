@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/inventory"
-	"theseus/test/cluster"
+	"theseus/test/harness/cluster"
 )
 
 func TestReuseTakesAnotherBackupIfTheFirstIsDamaged(t *testing.T) {

@@ -23,7 +23,7 @@ import (
 	"theseus/internal/ops/upgrade/plan"
 	"theseus/internal/storage/vfs"
 	"theseus/internal/storage/vfs/vfstest"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // killed is the panic that stands for kill -9.

@@ -17,7 +17,7 @@ import (
 	"theseus/internal/ops/upgrade/fromhosts"
 	"theseus/internal/ops/upgrade/plan"
 	"theseus/internal/storage/vfs/vfstest"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 // etcdRoute is an upgrade between two versions of etcd.

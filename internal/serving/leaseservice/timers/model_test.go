@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"theseus/internal/etcd/api"
-	"theseus/test/short"
+	"theseus/test/harness/short"
 )
 
 var (

@@ -7,7 +7,7 @@ import (
 	v2store "theseus/internal/statemachine/v2/store"
 )
 
-// The responses themselves are compared with real etcd by TestV2Differential in test/interop.
+// The responses themselves are compared with real etcd by TestV2Differential in test/server/interop.
 
 func commit(t *testing.T, a Accounts, c Change) (retry bool) {
 	t.Helper()

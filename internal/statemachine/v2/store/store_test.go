@@ -16,7 +16,7 @@ import (
 	"theseus/internal/etcd/api"
 )
 
-// The responses themselves are compared with real etcd by TestV2Differential in test/interop.
+// The responses themselves are compared with real etcd by TestV2Differential in test/server/interop.
 
 const now = int64(1.8e18)
 

@@ -9,8 +9,8 @@ import (
 
 	"theseus/internal/ops/host/hostshell"
 	"theseus/internal/ops/inventory"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 func TestHostReportsTheMembersThatTheServiceReaches(t *testing.T) {

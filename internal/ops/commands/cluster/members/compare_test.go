@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc"
 
 	"theseus/internal/storage/storehash"
-	"theseus/test/bigstore"
+	"theseus/test/harness/bigstore"
 )
 
 // store serves ranges of sorted keys at one revision.

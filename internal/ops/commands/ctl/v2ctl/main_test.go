@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/test/cluster"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // etcdctl is a v2 command line client of one member.

@@ -13,7 +13,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 // The real engine serves the requests, behind a proxy that admits only one old version of the API.

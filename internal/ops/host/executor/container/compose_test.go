@@ -10,9 +10,9 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 // composeTool returns the command of the Compose that is installed.

@@ -12,8 +12,8 @@ import (
 
 	"theseus/internal/ops/host/compose"
 	"theseus/internal/ops/host/executor"
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
 )
 
 func TestImageIDs(t *testing.T) {

@@ -18,9 +18,9 @@ import (
 	"github.com/moby/moby/client"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
-	"theseus/test/sshd"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/sshd"
 )
 
 // TestDockerRealMember swaps a real member there and back with its data on a bind mount,

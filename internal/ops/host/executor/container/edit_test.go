@@ -8,7 +8,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 func TestContainerTakesAnyValue(t *testing.T) {

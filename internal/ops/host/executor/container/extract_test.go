@@ -11,7 +11,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 // TestExtract takes a program out of an image, behind a link, and leaves no container.

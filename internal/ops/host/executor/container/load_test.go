@@ -13,7 +13,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 // anotherSleeper returns a program that differs from hosttest.Sleeper by a suffix.

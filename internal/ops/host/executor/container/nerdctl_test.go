@@ -24,8 +24,8 @@ import (
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/hostshell"
 	"theseus/internal/ops/host/launch"
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
 )
 
 // realNerdctl names the nerdctl to try with, which no package of Debian has: `make nerdctl` builds

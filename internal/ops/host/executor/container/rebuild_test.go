@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 func TestNeedsRebuild(t *testing.T) {

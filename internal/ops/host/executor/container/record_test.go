@@ -7,7 +7,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 func TestRecordIsKeptInTheEngine(t *testing.T) {

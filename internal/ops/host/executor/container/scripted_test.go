@@ -13,7 +13,7 @@ import (
 
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/launch"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 func awaitReady(t *testing.T, x executor.Executor) {
@@ -31,7 +31,7 @@ func TestEntrypointScripts(t *testing.T) {
 	sleeper := hosttest.Sleeper(t)
 	base := e.Name + ":scripted"
 	derived := executor.Program{Image: e.Name + ":derived"}
-	recipe := hosttest.Repository(t, "test/installs/testdata/scripted-image.sh")
+	recipe := hosttest.Repository(t, "test/hosts/installs/testdata/scripted-image.sh")
 	hosttest.MustCommand(t, "sh", "-eu", recipe, sleeper, base)
 	e.Images = append(e.Images, derived.Image, base)
 	foreign := executor.Program{Image: e.Image("foreign", sleeper, "/etcd", `ENTRYPOINT ["/etcd"]`)}

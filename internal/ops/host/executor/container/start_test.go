@@ -12,8 +12,8 @@ import (
 	"github.com/moby/moby/client"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
 )
 
 // The operator re-creates the member's container with another flag after the swap.

@@ -10,7 +10,7 @@ import (
 
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/hostshell"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 // The engine is real. The answer of systemctl is given: TestSystemdContainerUnit gets it from a real systemd.

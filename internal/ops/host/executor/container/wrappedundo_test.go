@@ -14,7 +14,7 @@ import (
 	"theseus/internal/base/lists"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/hostshell"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 func TestSwapBackInRunCommand(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
-	"theseus/test/short"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/short"
 )
 
 const apiServerText = `apiVersion: v1

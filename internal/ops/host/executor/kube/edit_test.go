@@ -11,9 +11,9 @@ import (
 
 	"theseus/internal/etcd/setting"
 	"theseus/internal/ops/host/executor"
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 func TestWithSettings(t *testing.T) {

@@ -19,8 +19,8 @@ import (
 	"github.com/coder/websocket"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/cluster"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 const bastionLogin = "user:hunter2"

@@ -9,7 +9,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 // TestStatefulSetSample upgrades the shipped StatefulSet and rolls it back, also as 0.2.0 shipped

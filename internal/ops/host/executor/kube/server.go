@@ -8,7 +8,7 @@ import (
 	"theseus/internal/ops/host/executor"
 )
 
-// Server replaces kubectl and the API server behind it. Only the simulator in test/opsim supplies one.
+// Server replaces kubectl and the API server behind it. Only the simulator in test/sim/opsim supplies one.
 type Server interface {
 	http.RoundTripper
 	// Forward opens the port forward at a path of the API.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 var (

@@ -8,7 +8,7 @@ import (
 
 	"theseus/internal/ops/host/bitnami"
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 var chartImage = executor.Program{Image: "docker.io/bitnamilegacy/etcd:3.5.21"}

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 func TestRepairRefusals(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/volume"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 func TestHelperLeavesTheVolumeToItsMember(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 func TestStatefulSetCheckStart(t *testing.T) {

@@ -21,10 +21,10 @@ import (
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/hostshell"
 	"theseus/internal/storage/vfs"
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
-	"theseus/test/sshd"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/sshd"
+	"theseus/test/harness/tier"
 )
 
 // kubelet is a stand-in: it watches a folder of manifests, runs the command of the

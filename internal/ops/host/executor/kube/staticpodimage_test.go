@@ -8,7 +8,7 @@ import (
 
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/podimage"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 func TestContainerdIsAskedForItsRoot(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 func TestDelayIsAddedOnlyWhereItFits(t *testing.T) {

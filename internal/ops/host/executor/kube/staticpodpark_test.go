@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 func TestPlaceholderBesideAnAPIServer(t *testing.T) {

@@ -19,9 +19,9 @@ import (
 
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/podimage"
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/short"
 )
 
 const containerdConfig = `version = 2

@@ -8,8 +8,8 @@ import (
 
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/hostshell"
-	"theseus/test/hosttest"
-	"theseus/test/short"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/short"
 )
 
 // stagingRuntime stands in for crictl and ctr, with images that hold only etcd and etcdctl.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
-	"theseus/test/short"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/short"
 )
 
 const idleImage, nextImage = "registry.example/etcd:3.4", "registry.example/etcd:3.5"

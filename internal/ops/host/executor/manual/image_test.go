@@ -9,9 +9,9 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 // The launcher removes the container at each restart, and gives the next one another name.

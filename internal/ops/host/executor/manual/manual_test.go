@@ -15,10 +15,10 @@ import (
 
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/podimage"
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
-	"theseus/test/short"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 func must(t *testing.T, err error) {

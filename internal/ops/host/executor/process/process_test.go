@@ -18,9 +18,9 @@ import (
 
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/executor/process/profile"
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
-	"theseus/test/short"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/short"
 )
 
 // script stands for a member where only the process matters: it ends on SIGTERM, writes

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
-	"theseus/test/short"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/short"
 )
 
 // TestProcessEdited restarts a member that was started by hand, after edits of host.command.

@@ -14,9 +14,9 @@ import (
 	"theseus/internal/etcd/setting"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/launch"
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 var someChanges = []setting.Change{{Flag: "max-wals", Value: "8"}, {Flag: "cors", Value: "*"}}

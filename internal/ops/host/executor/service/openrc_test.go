@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/cluster"
-	"theseus/test/hosttest"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 // TestOpenRC moves a real member to ours and back, under both ways in which OpenRC runs one.

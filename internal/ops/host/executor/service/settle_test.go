@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
-	"theseus/test/tier"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 // builds installs a member's program as own, and returns it with another build of it that an upgrade has brought.

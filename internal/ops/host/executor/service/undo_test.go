@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 func TestSwapBackInServiceDir(t *testing.T) {

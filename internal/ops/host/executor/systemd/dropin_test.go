@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 func TestDropInKeepsEdits(t *testing.T) {

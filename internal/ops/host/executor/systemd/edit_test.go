@@ -10,8 +10,8 @@ import (
 
 	"theseus/internal/etcd/setting"
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
-	"theseus/test/tier"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 const sampleUnit, sampleVariables = "/etc/systemd/system/kv.service", "/etc/kv.env"

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/host/launch"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 func TestGenerator(t *testing.T) {

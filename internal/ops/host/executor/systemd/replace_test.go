@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 // hardenedTemplate starts a link to etcd in a sandbox. Nothing pins the cluster version, so each start has new data.

@@ -8,7 +8,7 @@ import (
 	"theseus/internal/etcd/setting"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/launch"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 // scriptOf loads a script. Any file that it sources has the same settings.

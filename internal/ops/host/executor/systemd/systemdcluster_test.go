@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/hosttest"
-	"theseus/test/tier"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 // clusterUnit is member m# of three. It runs as its own user, and systemd restarts it.

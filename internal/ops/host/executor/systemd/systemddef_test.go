@@ -12,7 +12,7 @@ import (
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/hostshell"
 	"theseus/internal/ops/host/launch"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 func TestOutdatedDropIn(t *testing.T) {

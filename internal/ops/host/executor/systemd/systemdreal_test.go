@@ -21,11 +21,11 @@ import (
 	"golang.org/x/crypto/ssh/knownhosts"
 
 	"theseus/internal/ops/host/executor"
-	"theseus/test/cluster"
-	"theseus/test/hosts"
-	"theseus/test/hosttest"
-	"theseus/test/sshd"
-	"theseus/test/tier"
+	"theseus/test/harness/cluster"
+	"theseus/test/harness/hosts"
+	"theseus/test/harness/hosttest"
+	"theseus/test/harness/sshd"
+	"theseus/test/harness/tier"
 )
 
 // machine is a container in which systemd is process 1.

@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"theseus/internal/ops/host/launch"
-	"theseus/test/hosttest"
+	"theseus/test/harness/hosttest"
 )
 
 func TestExecStart(t *testing.T) {

@@ -1,9 +1,0 @@
-package catalogue
-
-import (
-	"testing"
-
-	"theseus/test/cluster"
-)
-
-func TestMain(m *testing.M) { cluster.RunParallel(m, 4) }

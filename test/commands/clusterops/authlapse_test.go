@@ -1,0 +1,14 @@
+package clusterops
+
+import (
+	"testing"
+
+	"theseus/test/harness/cluster"
+)
+
+func TestRestartOfEtcd30AsksBeforeAuthenticationLapses(t *testing.T) {
+	t.Parallel()
+	c := New(t, Options{Size: 1, Binary: cluster.Etcd(t, "3.0"), Auth: true})
+	c.refuses("add --allow-auth-off", "restart")
+	c.Expect(3, "incomplete: etcd 3.0 has turned authentication off", "restart", "--allow-auth-off", "--yes")
+}

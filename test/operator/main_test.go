@@ -1,9 +1,0 @@
-package operator
-
-import (
-	"testing"
-
-	"theseus/test/cluster"
-)
-
-func TestMain(m *testing.M) { cluster.RunParallel(m, 4) }

@@ -1,0 +1,9 @@
+package operator
+
+import (
+	"testing"
+
+	"theseus/test/harness/cluster"
+)
+
+func TestMain(m *testing.M) { cluster.RunParallel(m, 4) }
