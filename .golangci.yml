@@ -1,5 +1,5 @@
 # Configuration of `make lint`. The Makefile pins the version of golangci-lint, and limits it to the lines that are new
-# since release 0.2.0. go vet and staticcheck (`make check`) cover the older code.
+# since release 0.2.0. go vet covers the older code.
 version: "2"
 
 run:
@@ -22,7 +22,7 @@ linters:
       require-specific: true
       require-explanation: true
     staticcheck:
-      # The checks of staticcheck.conf, without the optional refactorings (QF).
+      # Without the optional refactorings (QF), and the rules of style that the project does not follow.
       checks: [all, -QF*, -ST1000, -ST1003, -ST1005, -ST1016, -ST1020, -ST1021, -ST1022, -ST1023]
   exclusions:
     rules:

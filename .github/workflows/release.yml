@@ -21,13 +21,13 @@ jobs:
       - uses: actions/checkout@v4
       - run: packaging/notes.sh "${GITHUB_REF_NAME#v}"
 
-  # For a tag, ci.yml runs every part of `make gate`.
-  gate:
+  # For a tag, ci.yml runs CI and then the release check.
+  check:
     needs: version
     uses: ./.github/workflows/ci.yml
 
   publish:
-    needs: gate
+    needs: check
     runs-on: ubuntu-latest
     timeout-minutes: 60
     permissions:

@@ -14,7 +14,7 @@ import (
 // TestInstallAndEmbed runs the commands and the program of go-api.md on a clone of
 // this repository. A clone has only what is committed.
 func TestInstallAndEmbed(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	var scripts, programs []string
 	for _, block := range regexp.MustCompile("(?s)```(sh|go)\n(.*?)```").FindAllStringSubmatch(manualPage(t), -1) {
 		if block[1] == "sh" {

@@ -13,7 +13,6 @@ import (
 	"theseus/internal/base/wait"
 	"theseus/internal/etcd/version"
 	"theseus/test/harness/cluster"
-	"theseus/test/harness/tier"
 )
 
 // handover runs commands with a release's binary, kills them, and resumes them with the current one.
@@ -25,8 +24,7 @@ type handover struct {
 	percent      int // of a plan's steps that are done before the kill
 }
 
-// eachHandover runs f for every release since first, with an early, a middle or a late kill in turn. The weekly tier
-// runs all three for each.
+// eachHandover runs f for every release since first, with an early, a middle or a late kill in turn.
 func eachHandover(t *testing.T, first version.Version, f func(handover)) {
 	for i, release := range released(t) {
 		if release.Less(first) {
@@ -35,14 +33,7 @@ func eachHandover(t *testing.T, first version.Version, f func(handover)) {
 		t.Run(release.String(), func(t *testing.T) {
 			old := cluster.Release(t, release).Path
 			percents := []int{20, 50, 80}
-			if !tier.Runs(tier.Weekly) {
-				percents = []int{percents[i%len(percents)]}
-			}
-			for _, percent := range percents {
-				t.Run(fmt.Sprint(percent), func(t *testing.T) {
-					f(handover{t, release, old, cluster.Theseus(t).Path, t.TempDir(), percent})
-				})
-			}
+			f(handover{t, release, old, cluster.Theseus(t).Path, t.TempDir(), percents[i%len(percents)]})
 		})
 	}
 }

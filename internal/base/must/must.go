@@ -2,7 +2,7 @@
 // wrong data, so a failed assertion panics with a message that names the invariant.
 //
 // Cheap assertions ([True]) are always on. Expensive ones ([Hold]) run only in builds with the
-// tag "invariants", which make check sets.
+// tag "invariants", which the release check sets.
 package must
 
 import "fmt"

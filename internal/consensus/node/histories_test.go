@@ -385,7 +385,7 @@ func runMistake(t *testing.T, seed uint64, actions string, unmarked, atOnce bool
 }
 
 // TestOperatorMistakes restores, reverts, clones or forces every subset of three members, at once or in turn,
-// while the rest run or restart. Below the weekly tier it runs a sample.
+// while the rest run or restart. Below the long tier it runs a sample.
 func TestOperatorMistakes(t *testing.T) {
 	kinds := [...]rune{
 		keepsRunning, restarted, restoredA, restoredB, restoredA050, restoredAlone, reverted, forcedAlone, cloned,
@@ -393,7 +393,7 @@ func TestOperatorMistakes(t *testing.T) {
 	const k = len(kinds)
 	const subsets = k * k * k
 	stride := 29
-	if tier.Runs(tier.Weekly) {
+	if tier.Runs(tier.Long) {
 		stride = 1
 	}
 	for n := 0; n < 4*subsets; n += stride {

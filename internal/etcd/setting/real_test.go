@@ -21,7 +21,7 @@ var releases = []string{"2.3", "3.0", "3.1", "3.2", "3.3", "3.4", "3.5", "3.6", 
 // TestRealFlags asks each release about every flag that History or its help text names. A flag alone
 // on the command line lacks its value, unless it is boolean. --version keeps the member from starting.
 func TestRealFlags(t *testing.T) {
-	tier.Need(t, tier.Weekly)
+	tier.Need(t, tier.Long)
 	for _, minor := range releases {
 		t.Run(minor, func(t *testing.T) {
 			etcd := cluster.Etcd(t, minor).Path

@@ -125,7 +125,7 @@ func TestRealTranslation(t *testing.T) {
 		source   Source
 	}
 	trials := []trial{{"3.4", "3.5", FromFlag}, {"3.5", "3.6", FromVariable}, {"3.6", "3.7", FromFlag}}
-	if tier.Runs(tier.Release) {
+	if tier.Runs(tier.Long) {
 		trials = nil
 		for i, from := range releases {
 			for j, to := range releases {

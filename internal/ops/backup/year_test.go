@@ -54,7 +54,7 @@ const (
 // The archive is encrypted in the last quarter.
 func TestYear(t *testing.T) {
 	short.SkipSlow(t)
-	full := tier.Runs(tier.Weekly)
+	full := tier.Runs(tier.Long)
 	seeds := uint64(1)
 	if full {
 		seeds = 4

@@ -139,7 +139,7 @@ var table = [...]Difference{
 }
 
 // newest lists the last patch of each minor version that the table covers. Before raising one,
-// compare that release's apply code with its predecessor's, and run "make interop-newest".
+// compare that release's apply code with its predecessor's, and run "make long AREA=etcd-newest".
 var newest = [...]version.Version{
 	version.V(2, 3, 8), version.V(3, 0, 17), version.V(3, 1, 20), version.V(3, 2, 32), version.V(3, 3, 27),
 	version.V(3, 4, 45), version.V(3, 5, 37), version.V(3, 6, 18), version.V(3, 7, 5),

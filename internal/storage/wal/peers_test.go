@@ -314,7 +314,7 @@ func TestRealSegments(t *testing.T) {
 		t.Skip("writes 150 MB")
 	}
 	versions := []string{"3.5"}
-	if tier.Runs(tier.Weekly) {
+	if tier.Runs(tier.Long) {
 		versions = append(versions, "3.7")
 	}
 	for _, version := range versions {

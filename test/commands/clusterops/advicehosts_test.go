@@ -14,7 +14,7 @@ import (
 
 // TestPrintedAdviceOnSystemd gets out of each trouble by a command or an action that was printed.
 func TestPrintedAdviceOnSystemd(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	d := &dayTwo{Cluster: Blank(t), archive: t.TempDir()}
 	d.h = hosts.Boot(t, hosts.Options{Count: 4, Mounts: []string{d.archive + ":" + d.archive}})
 	d.MustRun("create", "prod", "--hosts", hosts.Addresses(d.h[:3]...), "--ssh=root@", "--yes")

@@ -11,7 +11,7 @@ import (
 
 // TestBackupToDirectoryOnSystemd has one host, which shares no directory with this machine.
 func TestBackupToDirectoryOnSystemd(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	c := Blank(t)
 	address := hosts.Boot(t, hosts.Options{Count: 1})[0].Address
 	dir := "/var/backups/theseus-test-archive"

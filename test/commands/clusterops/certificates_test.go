@@ -156,7 +156,7 @@ func (c *Cluster) withPeerCA() map[string]pki.Paths {
 
 // eachProgram runs a test with Theseus and with etcd 3.5.
 func eachProgram(t *testing.T, test func(*testing.T, cluster.Binary)) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Run("theseus", func(t *testing.T) { test(t, cluster.Theseus(t)) })
 	t.Run("etcd", func(t *testing.T) { test(t, cluster.Etcd(t, "3.5")) })
 }
@@ -336,7 +336,7 @@ func TestRotateExpiredCA(t *testing.T) {
 }
 
 func TestRotateAfterExpiryWithoutTheOldKey(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	c := New(t, Options{TLS: true})
 	c.CA.NotAfter = time.Now().Add(-time.Minute)
 	for _, m := range c.Members {
@@ -348,7 +348,7 @@ func TestRotateAfterExpiryWithoutTheOldKey(t *testing.T) {
 
 // The new CA may sign only for clients.
 func TestRotationPutsARejectedCertificateBack(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	c := New(t, Options{TLS: true})
 	key, err := pki.NewKey()
 	c.must(err)
@@ -373,7 +373,7 @@ func TestRotationPutsARejectedCertificateBack(t *testing.T) {
 
 // A container that mounts a single file goes on seeing the one that was replaced.
 func TestRenewRestartsAContainerThatMountsSingleFiles(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	c := New(t, Options{TLS: true, Docker: true})
 	m := c.Member("m2")
 	flags := m.State().Args

@@ -9,7 +9,7 @@ import (
 
 // TestChangeOnSystemd changes the certificates and a setting of a created cluster, under load.
 func TestChangeOnSystemd(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	h := hosts.Boot(t, hosts.Options{Count: 3})
 	c := Blank(t)
 	c.MustRun("create", "test", "--hosts", hosts.Addresses(h...), "--ssh=root@", "--yes")

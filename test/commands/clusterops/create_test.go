@@ -84,7 +84,7 @@ func TestCreateLocal(t *testing.T) {
 }
 
 func TestCreateLocalKilledAtEveryStep(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := Blank(t)
 	create := []string{"create", "test", "--local=3", "--port", freePorts(t, 1)}
@@ -108,7 +108,7 @@ func TestCreateLocalKilledAtEveryStep(t *testing.T) {
 }
 
 func TestCreateRefusesDataAndAbandons(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := Blank(t)
 	port := freePorts(t, 2)
@@ -138,7 +138,7 @@ func TestCreateRefusesDataAndAbandons(t *testing.T) {
 }
 
 func TestCreateWithSuppliedCertificates(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	own := pki.Store{FS: vfs.OS, Dir: t.TempDir(), Cluster: "own"}
 	c := Blank(t)

@@ -8,7 +8,7 @@ import (
 )
 
 func TestCreateOnSystemd(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	h := hosts.Boot(t, hosts.Options{Count: 4})
 	c := Blank(t)
 	create := []string{"create", "test", "--hosts", hosts.Addresses(h[:3]...), "--ssh=root@"}
@@ -52,7 +52,7 @@ func BenchmarkCreateOnSystemd(b *testing.B) {
 }
 
 func TestCreateInDocker(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	h := hosts.Boot(t, hosts.Options{Count: 2, Docker: true})
 	c := Blank(t)
 	create := []string{

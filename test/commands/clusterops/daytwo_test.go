@@ -30,7 +30,7 @@ const (
 
 // TestDayTwoOnSystemd has outdated inventories, hosts that come back, and what commands leave behind.
 func TestDayTwoOnSystemd(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	shared := t.TempDir()
 	d := &dayTwo{Cluster: Blank(t), archive: shared + "/new"}
 	d.h = hosts.Boot(t, hosts.Options{Count: 4, Mounts: []string{shared + ":" + shared}})

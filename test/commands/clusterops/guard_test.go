@@ -129,7 +129,7 @@ func TestLearnerWithOtherData(t *testing.T) {
 	c.MustRun("remove", "m2", "--yes")
 	c.Healthy("m1")
 
-	if tier.Runs(tier.Release) { // the manual's remedy
+	if tier.Runs(tier.Long) { // the manual's remedy
 		m1.addFlags("--snapshot-count", "2")
 		c.MustRun("restart", "m1", "--yes")
 		c.MustRun("restart", "m1", "--yes")
@@ -140,7 +140,7 @@ func TestLearnerWithOtherData(t *testing.T) {
 
 // TestLastEtcdMemberCorrupt needs a pin during an alarm, when no lease is granted.
 func TestLastEtcdMemberCorrupt(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := New(t, Options{Binary: cluster.Etcd(t, "3.5")})
 	for _, m := range c.Members[:2] {
@@ -178,7 +178,7 @@ func TestPeerTLS(t *testing.T) {
 	c.refuses("use theseus cluster tls enable", "restart")
 	c.refuses("", "replace", "m1")
 
-	if !tier.Runs(tier.Release) {
+	if !tier.Runs(tier.Long) {
 		return
 	}
 	for _, m := range c.Members {
@@ -243,7 +243,7 @@ func TestStartStopsAMemberThatServesAnOlderCopy(t *testing.T) {
 
 // TestPlanOutOfDate resumes the removal of a dead member that has come back.
 func TestPlanOutOfDate(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := New(t, Options{})
 	m3 := c.Member("m3")
@@ -260,9 +260,9 @@ func TestPlanOutOfDate(t *testing.T) {
 // TestAddComparesPages has more keys than one page, and a learner that needs a token.
 func TestAddComparesPages(t *testing.T) {
 	forEach(t, []setup{
-		{name: "theseus with a login", Options: Options{Auth: true}, tier: tier.Release},
-		{name: "etcd 3.4 with a login", etcd: "3.4", Options: Options{Auth: true}, tier: tier.Release},
-		{name: "etcd 3.7 with a login", etcd: "3.7", Options: Options{Auth: true}, tier: tier.Release},
+		{name: "theseus with a login", Options: Options{Auth: true}, tier: tier.Long},
+		{name: "etcd 3.4 with a login", etcd: "3.4", Options: Options{Auth: true}, tier: tier.Long},
+		{name: "etcd 3.7 with a login", etcd: "3.7", Options: Options{Auth: true}, tier: tier.Long},
 	}, func(t *testing.T, o Options) {
 		o.Size = 1
 		c := New(t, o)

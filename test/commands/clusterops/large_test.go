@@ -15,7 +15,7 @@ import (
 
 // TestLargeEtcdIsReadOnce counts the snapshots with which members are compared that cannot hash without stalling.
 func TestLargeEtcdIsReadOnce(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := New(t, Options{Binary: cluster.Etcd(t, "3.5")})
 	client := c.Client()

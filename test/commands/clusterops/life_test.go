@@ -63,7 +63,7 @@ func startApplication(c *Cluster) (app *application, stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var writer sync.WaitGroup
 	writer.Go(func() {
-		for range wait.Every(ctx, loadEvery(), nil) {
+		for range wait.Every(ctx, loadEvery, nil) {
 			_ = app.withClient(func(client *clientv3.Client) error { return app.write(ctx, client) })
 		}
 	})
@@ -99,7 +99,7 @@ func (a *application) withClient(use func(*clientv3.Client) error) error {
 }
 
 func (a *application) write(ctx context.Context, client *clientv3.Client) error {
-	for range wait.Every(ctx, loadEvery(), nil) {
+	for range wait.Every(ctx, loadEvery, nil) {
 		key := fmt.Sprintf("/app/%d", time.Now().UnixNano())
 		request, cancel := context.WithTimeout(ctx, 2*time.Second)
 		_, err := client.Put(request, key, "")
@@ -174,7 +174,7 @@ const createLine = "theseus cluster create prod --hosts 10.0.0.1,10.0.0.2,10.0.0
 
 // TestWholeLifeOnSystemd meets no refusal and edits no file.
 func TestWholeLifeOnSystemd(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	archive, newer := t.TempDir(), anotherBuild(t)
 	h := hosts.Boot(t, hosts.Options{Count: 8, Mounts: []string{archive + ":" + archive}})
 	r := reader{Blank(t), strings.NewReplacer(
@@ -250,7 +250,7 @@ func TestWholeLifeOnSystemd(t *testing.T) {
 
 // TestCloudHostsAndLostAccess uses SSH addresses that are on no interface.
 func TestCloudHostsAndLostAccess(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	h := hosts.Boot(t, hosts.Options{Count: 4})
 	public := lists.Map(h, (*hosts.Host).Alias)
 	places := strings.NewReplacer("10.0.0.1", public[0], "10.0.0.2", public[1], "10.0.0.3", public[2])

@@ -10,7 +10,6 @@ import (
 
 	"theseus/internal/base/wait"
 	"theseus/test/harness/cluster"
-	"theseus/test/harness/tier"
 )
 
 const (
@@ -19,14 +18,8 @@ const (
 	loadTimeout     = 2 * time.Second
 )
 
-// loadEvery is the interval of each writer. CI and the gate run several tests at once, where the full load would
-// starve the commands of CPU.
-func loadEvery() time.Duration {
-	if tier.Runs(tier.Weekly) {
-		return 20 * time.Millisecond
-	}
-	return 50 * time.Millisecond
-}
+// loadEvery is the interval of each writer. Several tests run at once, and a higher load would starve the commands of CPU.
+const loadEvery = 50 * time.Millisecond
 
 // Load is a set of writers that record which of their writes were acknowledged.
 type Load struct {
@@ -61,7 +54,7 @@ func (c *Cluster) Load() *Load {
 
 func (l *Load) write(ctx context.Context, client *clientv3.Client, writer int) {
 	n := 0
-	for range wait.Every(ctx, loadEvery(), nil) {
+	for range wait.Every(ctx, loadEvery, nil) {
 		n++
 		key := fmt.Sprintf("%s%d/%d", l.prefix, writer, n)
 		ctx, cancel := context.WithTimeout(ctx, loadTimeout)

@@ -36,7 +36,7 @@ func (c *Cluster) writeUntilLedBy(leader, at *Member) {
 
 // TestLeaderPriority has two voters at the main site, and one with priority 0 at the other.
 func TestLeaderPriority(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := New(t, Options{Size: 2, Link: NewLink(betweenSites)})
 	m1, m2, far := c.Member("m1"), c.Member("m2"), c.Define("s1")
@@ -62,7 +62,7 @@ func TestLeaderPriority(t *testing.T) {
 
 // TestLeaderPriorityBesideEtcd has a member with priority 0 give the leadership to etcd, which ignores the reports.
 func TestLeaderPriorityBesideEtcd(t *testing.T) {
-	setups := []setup{{name: "3.4", etcd: "3.4", tier: tier.Release}, {name: "3.7", etcd: "3.7", tier: tier.Release}}
+	setups := []setup{{name: "3.4", etcd: "3.4", tier: tier.Long}, {name: "3.7", etcd: "3.7", tier: tier.Long}}
 	forEach(t, setups, func(t *testing.T, o Options) {
 		o.Size = 2
 		c := New(t, o)

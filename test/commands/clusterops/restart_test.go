@@ -45,10 +45,10 @@ func TestRestartUnderAlarms(t *testing.T) {
 // TestRestartWithLearner has a learner that rejects the login, or the read of the health check.
 func TestRestartWithLearner(t *testing.T) {
 	forEach(t, []setup{
-		{name: "theseus", tier: tier.Release},
+		{name: "theseus", tier: tier.Long},
 		{name: "theseus with a login", Options: Options{Auth: true}},
 		{name: "etcd 3.5", etcd: "3.5"},
-		{name: "etcd 3.5 with a login", etcd: "3.5", Options: Options{Auth: true}, tier: tier.Release},
+		{name: "etcd 3.5 with a login", etcd: "3.5", Options: Options{Auth: true}, tier: tier.Long},
 	}, func(t *testing.T, o Options) {
 		o.Size = 1
 		c := New(t, o)

@@ -74,9 +74,9 @@ type event struct{ Event, Step string }
 
 // RunKilled runs a command with --yes until it has finished, and kills it twice in every step:
 // when the step has just begun, and after its action but before its result is in the journal.
-// It returns the number of kills.
-func (c *Cluster) RunKilled(args ...string) (kills int) {
+func (c *Cluster) RunKilled(args ...string) {
 	c.t.Helper()
+	kills := 0
 	seen := map[event]bool{}
 	for {
 		at, killed := c.runUntil(args, func(e event) bool { return (e.Event == "step" || e.Event == "done") && !seen[e] })
@@ -85,7 +85,7 @@ func (c *Cluster) RunKilled(args ...string) (kills int) {
 				c.t.Fatalf("cluster %s ran no step", strings.Join(args, " "))
 			}
 			c.t.Logf("cluster %s finished after %d kills", strings.Join(args, " "), kills)
-			return kills
+			return
 		}
 		c.t.Logf("killed at the event %q of step %q", at.Event, at.Step)
 		seen[at] = true

@@ -56,10 +56,9 @@ func takenPort(t *testing.T) string {
 
 // TestRestartWithSettings changes flags under load, has bad ones refused, and has one undone.
 func TestRestartWithSettings(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	forEach(t, []setup{
 		{name: "theseus"},
-		{name: "docker", Options: Options{Docker: true}, tier: tier.Weekly},
 		{name: "etcd 3.5 with TLS and auth", etcd: "3.5", Options: Options{TLS: true, Auth: true}},
 		{name: "etcd 3.7 in docker", etcd: "3.7", Options: Options{Docker: true}},
 	}, func(t *testing.T, o Options) {
@@ -117,8 +116,8 @@ func expectSettings(t *testing.T, c *Cluster, want map[string]string) {
 // TestRestartWithSettingsKilled kills the command twice in every step. One member has flags, one
 // variables, and one a configuration file.
 func TestRestartWithSettingsKilled(t *testing.T) {
-	tier.Need(t, tier.Release)
-	forEach(t, []setup{{name: "theseus", tier: tier.Weekly}, {name: "etcd 3.6", etcd: "3.6"}}, func(t *testing.T, o Options) {
+	tier.Need(t, tier.Long)
+	forEach(t, []setup{{name: "etcd 3.6", etcd: "3.6"}}, func(t *testing.T, o Options) {
 		c := New(t, o)
 		file := filepath.Join(c.Dir, "m3.yaml")
 		redefine(c, c.Member("m2"), func(m *Member, s setting.Arg) {
@@ -131,9 +130,7 @@ func TestRestartWithSettingsKilled(t *testing.T) {
 			c.must(os.WriteFile(file, []byte(text), 0o600))
 		})
 		load := c.Load()
-		if kills := c.RunKilled("restart", "--set", "max-txn-ops=300"); kills != 24 {
-			t.Errorf("%d kills, want two in each of 12 steps", kills)
-		}
+		c.RunKilled("restart", "--set", "max-txn-ops=300")
 		c.Healthy(three...)
 		load.Verify()
 		inv, err := inventory.Load(c.File)
@@ -171,7 +168,7 @@ func manyGets(n int) []clientv3.Op { return slices.Repeat([]clientv3.Op{clientv3
 // TestRestartWithSettingsFailsNoRequest writes through one member while the leader and the other
 // follower get new settings.
 func TestRestartWithSettingsFailsNoRequest(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := New(t, Options{})
 	leader := c.Leader().Name

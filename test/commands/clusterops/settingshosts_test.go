@@ -26,7 +26,7 @@ var unitStyles = []string{
 
 // TestRestartWithSettingsOnSystemd changes the settings of etcd on three hosts, over SSH and with sudo.
 func TestRestartWithSettingsOnSystemd(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	etcd, all := cluster.Peer(t, "3.5", "etcd"), hosts.Boot(t, hosts.Options{Count: 3})
 	c := &Cluster{t: t, Dir: t.TempDir()}
 	c.File = filepath.Join(c.Dir, "cluster.yaml")

@@ -95,7 +95,7 @@ func (c *Cluster) loseMainSite() {
 
 // TestStandby follows a standby from its addition until it has become the cluster.
 func TestStandby(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c, link := twoSites(t, Options{}, 1)
 	load := c.Load()
@@ -135,7 +135,7 @@ func (c *Cluster) mainSiteLoad() *Load {
 
 // TestStandbys adds and replaces members beside two standbys, with authentication and under load.
 func TestStandbys(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c, link := twoSites(t, Options{Auth: true}, 2)
 	load := c.Load()
@@ -164,7 +164,7 @@ func TestStandbys(t *testing.T) {
 
 // TestStandbyKeepsItsRole restarts and recovers a cluster with authentication, first with its main site.
 func TestStandbyKeepsItsRole(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c, _ := twoSites(t, Options{Auth: true}, 1)
 	load := c.Load()
@@ -187,7 +187,7 @@ func TestStandbyKeepsItsRole(t *testing.T) {
 
 // TestStandbyUpgrade upgrades etcd with a standby, and rolls back once --leader-priority has been removed.
 func TestStandbyUpgrade(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	inventory := fmt.Sprintf("backup: {archive: %q}\ntarget: {binary: %q}\n", "dir:"+t.TempDir(), cluster.Theseus(t).Path)
 	c, _ := twoSites(t, Options{Binary: cluster.Etcd(t, "3.6"), Auth: true, Inventory: inventory}, 1)

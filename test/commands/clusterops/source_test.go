@@ -16,7 +16,7 @@ import (
 // TestReplaceOnlyCopy stops m1, and starts the others empty under their old IDs. Each case then follows
 // one half of the refusal's advice.
 func TestReplaceOnlyCopy(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	t.Run("recover", func(t *testing.T) {
 		t.Parallel()

@@ -15,7 +15,7 @@ const reinstall = `systemctl disable --now theseus-test && chown -hR 4242 /var/l
 
 // TestRepairsOnSystemd takes a cluster through the loss of files, hosts and addresses, beside another cluster.
 func TestRepairsOnSystemd(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	h := hosts.Boot(t, hosts.Options{Count: 6})
 	c := Blank(t)
 	create := []string{"create", "test", "--ssh", "root@", "--hosts", hosts.Addresses(h[:3]...)}

@@ -146,8 +146,8 @@ func (c *Cluster) hasKeys(keys []string) {
 func TestEnableTLS(t *testing.T) {
 	forEach(t, []setup{
 		{name: "one theseus", Options: Options{Size: 1}},
-		{name: "etcd 3.5", etcd: "3.5", tier: tier.Release},
-		{name: "theseus with a login", Options: Options{Auth: true}, tier: tier.Release},
+		{name: "etcd 3.5", etcd: "3.5", tier: tier.Long},
+		{name: "theseus with a login", Options: Options{Auth: true}, tier: tier.Long},
 	}, func(t *testing.T, o Options) {
 		c := New(t, o)
 		stop := c.pinnedLoad(func(m *Member) *clientv3.Client { return c.Client(m) })
@@ -170,7 +170,7 @@ func TestEnableTLS(t *testing.T) {
 }
 
 func TestEnableTLSKilled(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	forEach(t, []setup{
 		{name: "theseus"},
 		{name: "two of etcd 3.5 with a login", etcd: "3.5", Options: Options{Size: 2, Auth: true}},
@@ -185,7 +185,7 @@ func TestEnableTLSKilled(t *testing.T) {
 
 // TestEnableTLSAbandoned gives up with one member stopped, one converted and one plain.
 func TestEnableTLSAbandoned(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	c := New(t, Options{})
 	load, edits := c.Load(), 0
 	if _, killed := c.runUntil(c.enableTLS(), func(e event) bool {
@@ -217,7 +217,7 @@ func TestEnableTLSAbandoned(t *testing.T) {
 
 // TestClosePlainWithoutClients has etcd's gateway, which is connected to the plain port itself.
 func TestClosePlainWithoutClients(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := New(t, Options{Size: 1, Binary: cluster.Etcd(t, "3.5")})
 	listener, err := net.Listen("tcp", c.Members[0].address+":2479")
@@ -238,7 +238,7 @@ func TestClosePlainWithoutClients(t *testing.T) {
 }
 
 func TestEnableTLSWithLearner(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	forEach(t, []setup{
 		{name: "theseus with a login", Options: Options{Auth: true}},
 		{name: "etcd 3.4", etcd: "3.4"}, {name: "etcd 3.5", etcd: "3.5"},
@@ -265,7 +265,7 @@ func TestEnableTLSWithLearner(t *testing.T) {
 }
 
 func TestEnableTLSInContainers(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := New(t, Options{Docker: true, Size: 1, Binary: cluster.Etcd(t, "3.5")})
 	c.Expect(3, "would not see its certificates", "tls", "enable", "--yes")

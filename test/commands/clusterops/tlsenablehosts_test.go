@@ -39,7 +39,7 @@ systemctl start --no-block etcd`
 
 // TestEnableTLSOnSystemd converts etcd on hosts that it reaches over SSH, with sudo.
 func TestEnableTLSOnSystemd(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	etcd, machines := cluster.Etcd(t, "3.5"), hosts.Boot(t, hosts.Options{Count: 3})
 	c := &Cluster{t: t, Dir: t.TempDir()}
 	c.File = filepath.Join(c.Dir, "cluster.yaml")

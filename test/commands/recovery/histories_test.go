@@ -92,7 +92,7 @@ func TestRestoreOneMemberAtATime(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if name != "Theseus" {
-				tier.Need(t, tier.Release)
+				tier.Need(t, tier.Long)
 			}
 			t.Parallel()
 			old := cluster.Theseus(t)

@@ -25,7 +25,7 @@ const megabyte = 1_000_000
 // etcd 3.5 takes a Raft snapshot every 100,000 entries, so all values are in its log too. So are they
 // in the archive's changes, which follow a backup of the empty store.
 func TestMemoryDoesNotGrowWithTheValues(t *testing.T) {
-	tier.Need(t, tier.Weekly)
+	tier.Need(t, tier.Long)
 	const keys, valueBytes, limit = 800, megabyte / 2, 250 * megabyte // the database has 470 MB
 	c := clusterops.New(t, largeOptions(cluster.Etcd(t, "3.5")))
 	runBackup(t, c)

@@ -89,7 +89,7 @@ func TestGoneMembersComeBack(t *testing.T) {
 	for _, step := range []string{"stop", "m1-activate"} {
 		t.Run(step, func(t *testing.T) {
 			if step != "stop" {
-				tier.Need(t, tier.Release)
+				tier.Need(t, tier.Long)
 			}
 			t.Parallel()
 			c := clusterops.New(t, clusterops.Options{Inventory: withArchive})
@@ -152,7 +152,7 @@ func TestEmptyMembersOvertakeTheSurvivor(t *testing.T) {
 	for name, args := range map[string][]string{"logs overlap": nil, "after a snapshot": {"--snapshot-count", "10"}} {
 		t.Run(name, func(t *testing.T) {
 			if args != nil {
-				tier.Need(t, tier.Release)
+				tier.Need(t, tier.Long)
 			}
 			t.Parallel()
 			c := clusterops.New(t, clusterops.Options{Binary: cluster.Etcd(t, "3.5"), Args: args})

@@ -143,7 +143,7 @@ func TestOperatorMistakes(t *testing.T) {
 	} {
 		t.Run(beside, func(t *testing.T) {
 			if beside != "this build" {
-				tier.Need(t, tier.Weekly)
+				tier.Need(t, tier.Long)
 			}
 			t.Parallel()
 			others := binary(t)
@@ -156,7 +156,7 @@ func TestOperatorMistakes(t *testing.T) {
 
 func (m mistake) run(t *testing.T, others cluster.Binary) {
 	if !m.always {
-		tier.Need(t, tier.Release)
+		tier.Need(t, tier.Long)
 	}
 	t.Parallel()
 	f := fork(t, others)

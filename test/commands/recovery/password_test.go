@@ -48,7 +48,7 @@ func addWriter(t *testing.T, c *clusterops.Cluster) (login func() *clientv3.Clie
 
 func TestResetPassword(t *testing.T) {
 	t.Parallel()
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	for _, s := range []setup{{}, {killed: true}, {etcd: "3.4"}, {etcd: "3.5"}, {etcd: "3.7"}} {
 		t.Run(s.String(), func(t *testing.T) {
 			c := s.start(t, clusterops.Options{Auth: true})
@@ -93,7 +93,7 @@ func wantNowhere(t *testing.T, dir, text string) {
 }
 
 func TestResetPasswordNeedsEveryAcknowledgedWrite(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{Auth: true})
 	put(t, c.Client(), "key", "value")

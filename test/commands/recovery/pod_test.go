@@ -11,7 +11,7 @@ import (
 
 // TestPodRechecksARemoval has a forced member stop two running pods. They resume when it is switched off.
 func TestPodRechecksARemoval(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 3, Binary: cluster.Theseus(t), Env: []string{"THESEUS_POD=1"}})
 	f := &forked{Cluster: c, t: t}

@@ -10,7 +10,7 @@ import (
 )
 
 func TestRestoreAboveTheQuota(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, binary := range []cluster.Binary{cluster.Theseus(t), cluster.Etcd(t, "3.5")} {
 		t.Run(binary.Name, func(t *testing.T) {

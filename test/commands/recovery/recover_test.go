@@ -49,7 +49,7 @@ func (s setup) String() string {
 
 func (s setup) start(t *testing.T, o clusterops.Options) *clusterops.Cluster {
 	if s.full {
-		tier.Need(t, tier.Release)
+		tier.Need(t, tier.Long)
 	}
 	t.Parallel()
 	if s.etcd != "" {
@@ -326,7 +326,7 @@ func v2(t *testing.T, method string, m *clusterops.Member, key string) string {
 }
 
 func TestResumeKeepsLaterWrites(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{})
 	m2 := c.Member("m2")

@@ -220,7 +220,7 @@ func TestRestoreWithAnOlderPasswordKeepsThePin(t *testing.T) {
 }
 
 func TestSecondRestoreOfADeadMemberReusesNoRevision(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{Size: 1, Inventory: withArchive})
 	takeBackup(t, c)

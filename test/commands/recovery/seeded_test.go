@@ -22,7 +22,7 @@ import (
 func TestSalvageSeeds(t *testing.T) {
 	t.Parallel()
 	seeds := uint64(15)
-	if tier.Runs(tier.Weekly) {
+	if tier.Runs(tier.Long) {
 		seeds = 500
 	}
 	for _, restored := range []bool{false, true} {
@@ -34,7 +34,7 @@ func TestSalvageSeeds(t *testing.T) {
 }
 
 func TestSalvageSeedsOfProcesses(t *testing.T) {
-	tier.Need(t, tier.Weekly)
+	tier.Need(t, tier.Long)
 	for _, release := range []string{"theseus", "3.4", "3.5", "3.6", "3.7"} {
 		for kind, c := range map[string]struct {
 			restored   bool

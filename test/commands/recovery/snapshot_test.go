@@ -29,7 +29,7 @@ func saveSnapshot(t *testing.T, c *clusterops.Cluster, name string) {
 
 func TestRestoreSnapshot(t *testing.T) {
 	t.Parallel()
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	for _, s := range []setup{{killed: true}, {etcd: "3.2"}, {etcd: "3.3"}, {etcd: "3.4"}, {etcd: "3.5", secure: true}, {etcd: "3.7"}} {
 		t.Run(s.String(), func(t *testing.T) {
 			c := s.start(t, clusterops.Options{})
@@ -50,7 +50,7 @@ func TestRestoreSnapshot(t *testing.T) {
 
 func TestRestoreCopiedDatabaseAfterLosingAllDisks(t *testing.T) {
 	t.Parallel()
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	for _, s := range []setup{{}, {etcd: "3.5"}} {
 		t.Run(s.String(), func(t *testing.T) {
 			c := s.start(t, clusterops.Options{})
@@ -73,7 +73,7 @@ func TestRestoreCopiedDatabaseAfterLosingAllDisks(t *testing.T) {
 }
 
 func TestRestoreRefusesAReplacedSnapshot(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{Size: 1})
 	saveSnapshot(t, c, "nightly.zip")
@@ -87,7 +87,7 @@ func TestRestoreRefusesAReplacedSnapshot(t *testing.T) {
 }
 
 func TestRestoreNamesNewerDataUnderAnotherName(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{Size: 1, Inventory: withArchive})
 	takeBackup(t, c)
@@ -107,7 +107,7 @@ func TestRestoreNamesNewerDataUnderAnotherName(t *testing.T) {
 }
 
 func TestRecoverNamesNewerDataUnderAnotherName(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{Inventory: withArchive})
 	c.Member("m3").Kill()

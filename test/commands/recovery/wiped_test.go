@@ -26,7 +26,7 @@ func advisedRestore(t *testing.T, r clusterops.Result, flag string) []string {
 
 // TestWipingScript does what a script does that deletes the data of all containers and starts them again.
 func TestWipingScript(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{Binary: cluster.Etcd(t, "3.5"), Docker: true, Inventory: withArchive})
 	await := runBackup(t, c)

@@ -85,7 +85,7 @@ echo '{"members": [{"version": "3.5.35"}]}'`
 
 // TestAnsible takes three clusters of one member to 3.6, from one directory. The last is past that already.
 func TestAnsible(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	dir := t.TempDir()
 	hosts := "[etcd_clusters]\n"
 	var fleet []*live

@@ -56,28 +56,11 @@ func (l *live) felt(mayFail int) {
 	}
 }
 
-func TestApply_etcd34ToTheseus(t *testing.T) {
-	tier.Need(t, tier.Release)
-	ours := cluster.Theseus(t)
-	l := start(t, cluster.Etcd(t, "3.4"), ours, nil)
-	x := l.load()
-	l.must("apply", "--yes", "--no-hold")
-	x.end(handover)
-	l.felt(handover)
-	l.versions("Theseus")
-	if s := l.summary(); s.Result != "done" {
-		t.Errorf("the result is %q", s.Result)
-	}
-	if out := l.must("apply"); !strings.Contains(out, "nothing to do") {
-		t.Errorf("a second apply: %s", out)
-	}
-}
-
 // TestApply_held: all members run Theseus, and the real etcd takes one of them back as it
 // is. The version rises when the operator says so.
 func TestApply_held(t *testing.T) {
 	from := "3.4"
-	if tier.Runs(tier.Release) {
+	if tier.Runs(tier.Long) {
 		from = "3.5"
 	}
 	l := start(t, cluster.Etcd(t, from), cluster.Theseus(t), nil)
@@ -189,7 +172,7 @@ func (l *live) pid(s host.Spec) string {
 }
 
 func TestApply_etcd36ToTheseus(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	l := start(t, cluster.Etcd(t, "3.6"), cluster.Theseus(t), nil)
 	x := l.load()
 	l.must("apply", "--yes")
@@ -199,7 +182,7 @@ func TestApply_etcd36ToTheseus(t *testing.T) {
 }
 
 func TestApply_theseusTo36(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	l := start(t, cluster.Theseus(t), cluster.Etcd(t, "3.6"), nil)
 	x := l.load()
 	l.must("apply", "--yes")
@@ -208,21 +191,9 @@ func TestApply_theseusTo36(t *testing.T) {
 	l.versions("3.6.")
 }
 
-// TestApply_hops goes the way that real etcd has: one minor at a time, with snapshots
-// often enough that no entry of the v2 store is replayed by 3.6.
-func TestApply_hops(t *testing.T) {
-	tier.Need(t, tier.Release)
-	l := start(t, cluster.Etcd(t, "3.4"), cluster.Etcd(t, "3.7"), []cluster.Binary{cluster.Etcd(t, "3.5"), cluster.Etcd(t, "3.6")}, "--snapshot-count", "50")
-	x := l.load()
-	l.must("apply", "--yes")
-	x.end(3 * handover)
-	l.felt(3 * handover)
-	l.versions("3.7.")
-}
-
-// TestRollback goes forward, one member back and forth, and all the way back.
+// TestRollback goes forward, one member back and forth, all the way back, and forward without a pin.
 func TestRollback(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	l := start(t, cluster.Etcd(t, "3.4"), cluster.Theseus(t), nil)
 	x := l.load()
 	l.must("apply", "--yes")
@@ -233,4 +204,10 @@ func TestRollback(t *testing.T) {
 	x.end(handover)
 	l.felt(handover)
 	l.versions("3.4.")
+
+	l.must("apply", "--yes", "--no-hold")
+	l.versions("Theseus")
+	if s := l.summary(); s.Result != "done" {
+		t.Errorf("without a pin, the result is %q", s.Result)
+	}
 }

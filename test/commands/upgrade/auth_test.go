@@ -71,8 +71,8 @@ func startWithAuth(t *testing.T, from cluster.Binary, mode authMode, scheme stri
 // authentication, with and without TLS. It starts from etcd 3.5, whose simple tokens differ
 // from those of 3.4.
 func TestOnePass_auth(t *testing.T) {
-	tier.Need(t, tier.Release) // in the short form, TestApply_secured upgrades a cluster with TLS and a login
-	t.Parallel()               // most of its time is spent waiting for etcd to stop
+	tier.Need(t, tier.Long) // in the short form, TestApply_secured upgrades a cluster with TLS and a login
+	t.Parallel()            // most of its time is spent waiting for etcd to stop
 	for _, c := range []struct {
 		mode   authMode
 		scheme string
@@ -99,7 +99,7 @@ func TestOnePass_auth(t *testing.T) {
 
 // TestOldest_tls upgrades etcd 3.0 with TLS on both ports, rolls it back, and finishes.
 func TestOldest_tls(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	l := startWithAuth(t, cluster.Etcd(t, "3.0"), noLogin, "https")
 	_, err := l.client().Put(t.Context(), "v3", "kept")
@@ -131,7 +131,7 @@ func (l *live) initAgrees() {
 
 // TestRehearse_password rehearses a cluster whose copy needs the same login.
 func TestRehearse_password(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	l := startWithAuth(t, cluster.Etcd(t, "3.5"), password, "https")
 	if out := l.must("rehearse"); !strings.Contains(out, "was rolled back and upgraded again") {
 		t.Error(out)

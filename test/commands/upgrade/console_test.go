@@ -74,7 +74,7 @@ func (l *live) fromPage(verb, want string) {
 
 // TestConsole ends the hold from the page of the console, and takes all members back.
 func TestConsole(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	l := start(t, cluster.Etcd(t, "3.4"), cluster.Theseus(t), nil)
 	l.must("apply")

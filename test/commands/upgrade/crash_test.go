@@ -69,7 +69,7 @@ func TestLateCrashIsPutBack(t *testing.T) {
 }
 
 func TestCrashesTakeTheQuorum(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	l := start(t, cluster.Etcd(t, "3.6"), cluster.Theseus(t), nil)
 	out := l.crashing(2, "0")
 	if copies, _ := filepath.Glob(filepath.Join(l.dir, "*/data/.theseus-aside-crash-*")); len(copies) == 0 {

@@ -23,7 +23,7 @@ import (
 // TestApply_docker takes three containers of real etcd 3.4 to Theseus, one of them back
 // and forth again, and holds what the engine has against what the operator is promised.
 func TestApply_docker(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	e := newEngine(t)
 	etcd := cluster.Peer(t, "3.4", "etcd")
 	plain := e.image("etcd", etcd, "/usr/local/bin/etcd", `CMD ["/usr/local/bin/etcd"]`, "ENV FROM=etcd")
@@ -152,7 +152,7 @@ func TestApply_secured(t *testing.T) {
 	x.end(handover)
 	l.felt(handover)
 	l.versions("Theseus")
-	if !tier.Runs(tier.Release) {
+	if !tier.Runs(tier.Long) {
 		return
 	}
 	if _, err := l.client().Delete(t.Context(), "k", clientv3.WithPrefix()); err != nil { // a history begins with nothing
@@ -190,7 +190,7 @@ func (l *live) authOn(user, password string) {
 
 // TestApply_mixed moves a process, a container and a static pod of one cluster.
 func TestApply_mixed(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	e := newEngine(t)
 	etcd, ours := cluster.Etcd(t, "3.4"), cluster.Theseus(t)
 	from := e.image("etcd", etcd.Path, "/usr/local/bin/etcd", `ENTRYPOINT ["/usr/local/bin/etcd"]`, "ENV FROM=etcd")
@@ -233,7 +233,7 @@ func (l *live) named(program string) string {
 // Their peers' certificates are signed with SHA-1, which real etcd can be told to take, and
 // no program made with a Go of today does. The learner that brings their log speaks it, too.
 func TestRehearse_secured(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	l := secured(t, x509.ECDSAWithSHA1, "GODEBUG=x509sha1=1")
 	l.inv.Limits.Catchup = "60s"
 	l.write()
@@ -257,7 +257,7 @@ func TestRehearse_secured(t *testing.T) {
 // TestApply_pausedClients takes real etcd 3.5 to Theseus without one failed request, under
 // clients that repeat none of their writes.
 func TestApply_pausedClients(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	if out, err := exec.Command("nsenter", "-t", strconv.Itoa(os.Getpid()), "-n", "nft", "list", "tables").CombinedOutput(); err != nil {
 		cluster.Missing(t, "it takes root and nftables: %v %s", err, out)
 	}

@@ -67,7 +67,7 @@ func TestFailedUpgrade_oldProgramOnNewerData(t *testing.T) {
 }
 
 func TestFailedUpgrade_finishedAndUndone(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	etcd := func(minor string) string { return cluster.Etcd(t, minor).Path }
 	for _, c := range []struct {

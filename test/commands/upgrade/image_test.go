@@ -16,7 +16,7 @@ import (
 // TestApply_shippedImage upgrades three containers of real etcd to the image that packaging
 // builds, and rolls them back. Each container finds its data in a different way.
 func TestApply_shippedImage(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	etcd := cluster.Peer(t, "3.5", "etcd")
 	shipped := cluster.Image(t)

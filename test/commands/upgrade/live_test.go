@@ -28,7 +28,6 @@ import (
 	"theseus/internal/ops/upgrade/rollout"
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/history"
-	"theseus/test/harness/tier"
 )
 
 // live is a cluster of processes that nobody but the tool moves.
@@ -40,7 +39,7 @@ type live struct {
 	bin   string        // the tool
 	env   []string      // is added to the tool's environment
 	limit time.Duration // of one run of the tool; zero means four minutes
-	// maxPause bounds a client's pause between two requests of the load; zero leaves it to the tier.
+	// maxPause bounds a client's pause between two requests of the load; zero is usualPause.
 	maxPause time.Duration
 
 	scheme string
@@ -321,7 +320,7 @@ func (x *load) write(id int, c *clientv3.Client) {
 		select {
 		case <-x.stop:
 			return
-		case <-time.After(time.Duration(rnd.Int64N(int64(cmp.Or(x.l.maxPause, pauseOfTier()))))):
+		case <-time.After(time.Duration(rnd.Int64N(int64(cmp.Or(x.l.maxPause, usualPause))))):
 		}
 		q := history.Request{Kind: history.Put, Key: fmt.Sprintf("k%d", rnd.IntN(5)), Value: fmt.Sprintf("c%d-%d", id, n)}
 		if rnd.IntN(2) == 0 {
@@ -432,10 +431,5 @@ func noError(t testing.TB, err error) {
 	}
 }
 
-// pauseOfTier is longer in CI, which runs several tests at once. The full load would starve the commands of CPU.
-func pauseOfTier() time.Duration {
-	if tier.Runs(tier.Release) {
-		return 12 * time.Millisecond
-	}
-	return 50 * time.Millisecond
-}
+// usualPause keeps the load from starving the commands of CPU while several tests run at once.
+const usualPause = 50 * time.Millisecond

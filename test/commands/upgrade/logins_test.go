@@ -67,7 +67,7 @@ func TestLogins_singleMember(t *testing.T) {
 // TestPatroni_passwords: PostgreSQL under Patroni's v3 backend takes writes after a migration from
 // Debian's etcd, a total outage and a rollback. With the remedy that finish names, it needs no pin.
 func TestPatroni_passwords(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	l := startWithAuth(t, cluster.Etcd(t, "3.4"), password, "http")
 	l.awaitClusterVersion("3.4")
 	l.addUser("patroni", "/service/")

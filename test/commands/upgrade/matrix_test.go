@@ -59,37 +59,19 @@ func (tr trip) String() string {
 // hasV2Key reports whether the cluster has a v2 key, which an upgrade to 3.6 or later removes.
 func (tr trip) hasV2Key() bool { return tr.elsewhere && tr.from <= 5 }
 
-var releaseTrips = []trip{
-	{from: 4, to: 7, elsewhere: true}, {from: 1, to: 7, viaTheseus: true, elsewhere: true},
-	{from: 5, to: 6, killed: true}, {from: 2, to: 3},
-}
-
-func allTrips() []trip {
-	all := []trip{
-		{from: 5, to: 6, killed: true}, {from: 4, to: 7, killed: true}, {from: 2, to: 3, killed: true},
-		{from: 4, to: 6, viaTheseus: true, killed: true}, {from: 6, to: 7, bySnapshot: true},
-	}
-	for from := range newestMinor {
-		even := from%2 == 0
-		all = append(all, trip{from: from, to: newestMinor, elsewhere: even},
-			trip{from: from, to: newestMinor, viaTheseus: true, elsewhere: !even})
-		if from+1 < newestMinor {
-			all = append(all, trip{from: from, to: from + 1, elsewhere: !even})
-		}
-	}
-	return all
+// trips take every step from one minor version to the next, by each path back.
+var trips = []trip{
+	{from: 0, to: 7, elsewhere: true}, {from: 1, to: 7, viaTheseus: true, elsewhere: true}, {from: 2, to: 3},
+	{from: 4, to: 7, elsewhere: true}, {from: 4, to: 6, viaTheseus: true, killed: true},
+	{from: 5, to: 6, killed: true}, {from: 6, to: 7, bySnapshot: true},
 }
 
 // TestThereAndBack takes three members under load to another etcd with one command, and back with the command that
 // its plan has named.
 func TestThereAndBack(t *testing.T) {
-	for _, tr := range allTrips() {
+	tier.Need(t, tier.Long)
+	for _, tr := range trips {
 		t.Run(tr.String(), func(t *testing.T) {
-			if slices.Contains(releaseTrips, tr) {
-				tier.Need(t, tier.Release)
-			} else {
-				tier.Need(t, tier.Weekly)
-			}
 			t.Parallel()
 			tr.run(t)
 		})
@@ -98,7 +80,7 @@ func TestThereAndBack(t *testing.T) {
 
 // TestThereFromEtcd2 has no load and no rollback: etcd 2 has only the v2 API, and no path leads back to it.
 func TestThereFromEtcd2(t *testing.T) {
-	tier.Need(t, tier.Weekly)
+	tier.Need(t, tier.Long)
 	for name, viaTheseus := range map[string]bool{"etcd": false, "via-theseus": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

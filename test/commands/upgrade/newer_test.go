@@ -17,7 +17,7 @@ import (
 const newerEtcd = "3.8.0-alpha.0"
 
 func TestNewerEtcd_isTakenOverAfterADowngrade(t *testing.T) {
-	tier.Need(t, tier.Weekly)
+	tier.Need(t, tier.Long)
 	l := start(t, cluster.Etcd(t, newerEtcd), cluster.Theseus(t), nil, "--snapshot-count", "50")
 	l.awaitClusterVersion("3.8")
 	x := l.load()
@@ -33,7 +33,7 @@ func TestNewerEtcd_isTakenOverAfterADowngrade(t *testing.T) {
 }
 
 func TestNewerEtcd_dataIsRefusedUntilADowngrade(t *testing.T) {
-	tier.Need(t, tier.Weekly)
+	tier.Need(t, tier.Long)
 	newer, ours := cluster.Etcd(t, newerEtcd), cluster.Theseus(t)
 	c := cluster.New(t, cluster.Options{Binary: newer, Args: []string{"--snapshot-count", "2"}})
 	m := c.Members[0]

@@ -35,7 +35,7 @@ func TestRebuiltData_everyEtcdServesIt(t *testing.T) {
 	for minor := range 7 {
 		t.Run(minorText(minor), func(t *testing.T) {
 			if minor != 0 && minor != 3 {
-				tier.Need(t, tier.Release)
+				tier.Need(t, tier.Long)
 			}
 			t.Parallel()
 			c := cluster.Prepare(t, cluster.Options{Size: 3, Binary: cluster.Etcd(t, minorText(minor))})

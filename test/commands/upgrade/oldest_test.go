@@ -59,7 +59,7 @@ func TestOldest_onePass(t *testing.T) {
 	for _, release := range []string{"2.3", "3.0"} {
 		t.Run(release, func(t *testing.T) {
 			if release == "2.3" {
-				tier.Need(t, tier.Release)
+				tier.Need(t, tier.Long)
 			}
 			t.Parallel()
 			l := startOldest(t, release)
@@ -86,7 +86,7 @@ func TestOldest_onePass(t *testing.T) {
 
 // TestOldest_everyVerb runs the rest of the tool against etcd 3.0 and 2.3.
 func TestOldest_everyVerb(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	for _, release := range []string{"2.3", "3.0"} {
 		t.Run(release, func(t *testing.T) {
 			l := startOldest(t, release)
@@ -113,7 +113,7 @@ func TestOldest_everyVerb(t *testing.T) {
 
 // TestOldest_v2Auth upgrades etcd 2.3 with v2 authentication on and no rights for guests.
 func TestOldest_v2Auth(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	l := startOldest(t, "2.3")
 	l.await("/v2/auth/enable", `"enabled":false`) // 2.3 serves this API up to 500 ms after it has a cluster version
 	for _, args := range []string{"user add root:pw", "auth enable", "-u root:pw role revoke guest -path /* -readwrite"} {
@@ -138,7 +138,7 @@ func TestOldest_v2Auth(t *testing.T) {
 // TestOldest_v3Auth upgrades etcd 3.0 with authentication on. A member that has restarted does not
 // enforce it, which blocks the upgrade until it is enabled again.
 func TestOldest_v3Auth(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	l := startOldest(t, "3.0")
 	must := func(_ any, err error) {
 		t.Helper()

@@ -171,7 +171,7 @@ func (p *patroni) renews() {
 // TestPatroni: PostgreSQL under Patroni's v2 backend keeps its primary through an upgrade from
 // etcd 3.3, the rollback and a second upgrade, and fails over on Theseus when the primary dies.
 func TestPatroni(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	l := start(t, cluster.Etcd(t, "3.3"), cluster.Theseus(t), nil)
 	backend := fmt.Sprintf("etcd: {hosts: %q}", l.addresses())
 	primary := startPatroni(l, "pg1", 11, backend)

@@ -74,7 +74,7 @@ func (l *live) keepsEarlierData(out string) {
 
 // With 3.6 the members start on their data, and for 3.5 it is rebuilt.
 func TestRepair_killed(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	for release, steps := range map[string][]string{
 		"3.6": {"m2-swap", "start-all"},
 		"3.5": {"switch-data", "start-all"},
@@ -94,7 +94,7 @@ func TestRepair_killed(t *testing.T) {
 }
 
 func TestRepair_afterATargetThatCrashes(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	l, keys := deadOn35(t)
 	good := cluster.Etcd(t, "3.6")
 	bad := cluster.Binary{Path: filepath.Join(l.dir, "etcd")}
@@ -118,7 +118,7 @@ func TestRepair_afterATargetThatCrashes(t *testing.T) {
 }
 
 func TestMember_pausesAfterOneHop(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	l := start(t, cluster.Etcd(t, "3.5"), cluster.Etcd(t, "3.7"), []cluster.Binary{cluster.Etcd(t, "3.6")})
 	l.inv.Limits.Stall = "1m" // a busy machine is not the subject
 	l.write()

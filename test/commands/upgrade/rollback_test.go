@@ -16,7 +16,7 @@ func (l *live) forgetJournal() {
 }
 
 func TestRollback_viaTheseusAndForwardAgain(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	l := start(t, cluster.Etcd(t, "3.4"), cluster.Etcd(t, "3.5"), nil)
 	l.authOn("root", "secret")
 	l.must("apply", "--yes")
@@ -32,7 +32,7 @@ func TestRollback_viaTheseusAndForwardAgain(t *testing.T) {
 }
 
 func TestRollback_repairsTheDowngradeOfRelease07(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	old := cluster.Release(t, version.V(0, 7, 0))
 	l := start(t, cluster.Etcd(t, "3.4"), old, nil)
 	l.must("apply", "--yes", "--no-hold")

@@ -89,7 +89,7 @@ func (l *live) hasV2Keys() {
 
 // TestRoute_raftSnapshot: a health probe has left an entry in the log, on which 3.6 exits.
 func TestRoute_raftSnapshot(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	l := start(t, cluster.Etcd(t, "3.5"), cluster.Etcd(t, "3.6"), nil, "--enable-v2", rareSnapshots)
 	l.probeHealth()
@@ -102,7 +102,7 @@ func TestRoute_raftSnapshot(t *testing.T) {
 
 // TestRoute_promotedLearners: etcd 3.5.9 leaves promoted members as learners in its database, and 3.6 exits on two.
 func TestRoute_promotedLearners(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	l := prepare(t, "http")
 	var initial []string
@@ -134,7 +134,7 @@ func TestRoute_promotedLearners(t *testing.T) {
 
 // TestRoute_oldV2Data takes v2 keys and entries, on which 3.6 and 3.7 exit, along the default route and back.
 func TestRoute_oldV2Data(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	l := withV2Keys(t, "3.4")
 	route := []string{"3.5", "3.6", "3.7"}
 	code, out := l.to(route)
@@ -149,7 +149,7 @@ func TestRoute_oldV2Data(t *testing.T) {
 
 // TestRoute_v2APIOff removes keys that only the members' files show, by both routes.
 func TestRoute_v2APIOff(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	for name, args := range map[string][]string{"etcd": nil, "Theseus": {"--via", "theseus"}} {
 		t.Run(name, func(t *testing.T) {
 			l := withV2Keys(t, "3.5")

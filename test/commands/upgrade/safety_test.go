@@ -133,7 +133,7 @@ func TestApply_peersWouldRejectEachOther(t *testing.T) {
 
 // New certificates make the upgraded members reject each other, so that only etcd can elect a leader.
 func TestRollback_withoutQuorum(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	l, issue := startWithPeerTLS(t, "127.0.0.1")
 	l.must("apply")

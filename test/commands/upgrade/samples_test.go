@@ -13,7 +13,7 @@ import (
 )
 
 // TestSamples starts real etcd from each sample that the project ships, with only its addresses,
-// names and paths changed, and upgrades it to Theseus. The release tier adds the rollback.
+// names and paths changed, and upgrades it to Theseus. The long tier adds the rollback.
 func TestSamples(t *testing.T) {
 	t.Parallel()
 	samples := map[string]func(l *live, text string){
@@ -93,7 +93,7 @@ func upgradeSample(t *testing.T, file string, setUp func(l *live, text string)) 
 	}
 	l.must("apply", flags...)
 	expect("Theseus")
-	if tier.Runs(tier.Release) {
+	if tier.Runs(tier.Long) {
 		l.must("rollback")
 		expect("3.7.")
 	}

@@ -63,7 +63,7 @@ func (x *failingSwap) Swap(ctx context.Context, p executor.Program) error {
 
 // The settings are edited before the swap, so a run can end between the two.
 func TestSettings_surviveAnUndoAndAKill(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	l, file := alone(t, "3.6", "3.7", "experimental-corrupt-check-time: 3600000000000\nexperimental-initial-corrupt-check: true\n")
 	before := linesOf(t, file)
@@ -108,7 +108,7 @@ func TestSettings_surviveAnUndoAndAKill(t *testing.T) {
 
 // etcd 3.2 needs a number for this key, and 3.3 a string.
 func TestSettings_areRetypedAndRehearsed(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	l, file := alone(t, "3.2", "3.3", "auto-compaction-retention: 24\n")
 	l.must("rehearse")
 	says(t, l.must("apply", "--yes"), `+ auto-compaction-retention: "24"`)
@@ -118,7 +118,7 @@ func TestSettings_areRetypedAndRehearsed(t *testing.T) {
 
 // With a file, etcd 3.4 would turn the JSON gateway off.
 func TestSettings_keepTheGateway(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	l, _ := alone(t, "3.3", "3.4", "")
 	l.must("apply", "--yes")
 	response, err := http.Post(l.inv.Members[0].Endpoint+"/v3/kv/range", "", strings.NewReader(`{"key":"YQ=="}`))
@@ -130,7 +130,7 @@ func TestSettings_keepTheGateway(t *testing.T) {
 
 // etcd 3.4 exits if a flag and its variable are both set, and Theseus does if they differ.
 func TestSettings_flagBesideItsVariable(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	for name, flags := range map[string][]string{"etcd": nil, "Theseus": {"--via", "theseus"}} {
 		t.Run(name, func(t *testing.T) {
 			l := prepare(t, "http")

@@ -26,7 +26,7 @@ func TestMigrate_snapshots(t *testing.T) {
 }
 
 func countSnapshots(t *testing.T, want int, upgrade func(*live) string) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	l := startUnhashable(t, cluster.Theseus(t))
 	out := upgrade(l)
 	l.versions("Theseus")
@@ -65,7 +65,7 @@ func TestLargeMemberThatDiffersBlocksTheRun(t *testing.T) {
 // The second member to restart is not compared at once, but the run does not succeed with its wrong value. The last
 // member, whose check finds it, is not rolled back for that.
 func TestLargeMemberThatARestartDamagesIsFound(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	dir := t.TempDir()
 	target := cluster.Etcd(t, "3.6")

@@ -15,7 +15,7 @@ import (
 
 // A restore with etcd 3.3 leaves the earlier members in the database, and etcd 3.6 lists them.
 func TestFailedUpgrade_staleMembers(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	old := cluster.Etcd(t, "3.5.9")
 	l := start(t, old, old, nil)

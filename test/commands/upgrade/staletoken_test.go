@@ -35,7 +35,7 @@ func loginWithoutToken(conf clientv3.Config) grpc.UnaryClientInterceptor {
 
 // TestStaleToken fails without loginWithoutToken.
 func TestStaleToken(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	l := prepare(t, "http")
 	l.process(1, cluster.Etcd(t, "3.4"), "--bcrypt-cost", "4", "--initial-cluster", "m1=http://"+l.net+".1:2380")
 	l.target(cluster.Theseus(t))

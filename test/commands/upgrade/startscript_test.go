@@ -17,7 +17,7 @@ import (
 // TestStartScript_startsEachVersion has one process, whose script names a link to etcd and a flag that 3.6 lacks.
 // The site restarts it with that script after the upgrade, and after the rollback.
 func TestStartScript_startsEachVersion(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	l := prepare(t, "http")
 	var home string

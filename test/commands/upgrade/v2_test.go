@@ -85,7 +85,7 @@ func TestV2_clientsAreNotCutOff(t *testing.T) {
 
 // TestV2_rehearseAndFinish covers the rehearsal, and the v2 API after the version pin is gone.
 func TestV2_rehearseAndFinish(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	l := start(t, cluster.Etcd(t, "3.3"), cluster.Theseus(t), nil)
 	l.setV2(0, "/net/config", "10.0.0.0/8", "")
 	l.setV2(0, "/net/lease", "node1", "3000")
@@ -104,7 +104,7 @@ func TestV2_rehearseAndFinish(t *testing.T) {
 
 // TestV2_rollbackToEtcd36 refuses to stop a member for an etcd that cannot open its v2 keys.
 func TestV2_rollbackToEtcd36(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	l := prepare(t, "http")
 	for i := 1; i <= 3; i++ {
 		l.process(i, cluster.Etcd(t, "3.6"))

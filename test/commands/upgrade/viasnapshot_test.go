@@ -94,15 +94,11 @@ func (l *live) addLogins() {
 }
 
 func TestViaSnapshot_everyEtcdServesTheResult(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
-	for minor := range 7 {
+	for _, minor := range []int{0, 3, 6} { // TestRebuiltData_everyEtcdServesIt has all
 		release := fmt.Sprint("3.", minor)
 		t.Run(release, func(t *testing.T) {
-			if release == "3.3" {
-				tier.Need(t, tier.Release)
-			} else {
-				tier.Need(t, tier.Weekly)
-			}
 			l := migratedFrom(t, release)
 			l.fillWithHistory()
 			l.addLogins()

@@ -1,4 +1,4 @@
-// Package browser tests the console in a real browser. Run it with `make browser`; SHOTS=DIR
+// Package browser tests the console in a real browser. Run it with `make release-check GROUP=packages`; SHOTS=DIR
 // also saves screenshots of the pages in DIR.
 package browser
 
@@ -186,7 +186,7 @@ func look(t *testing.T, ctx context.Context, c cluster, name, path string) {
 // TestProblems looks at the first page while it shows certificates, a dead endpoint and a missing backup.
 func TestProblems(t *testing.T) {
 	if os.Getenv("THESEUS") == "" {
-		t.Skip("THESEUS names no program: use `make browser`")
+		t.Skip("THESEUS names no program: use `make release-check GROUP=packages`")
 	}
 	ctx := open(t)
 	host := fmt.Sprintf("https://127.%d.%d.%d", 1+rand.IntN(250), 1+rand.IntN(250), 1+rand.IntN(250))
@@ -203,7 +203,7 @@ func TestProblems(t *testing.T) {
 
 func TestConsole(t *testing.T) {
 	if os.Getenv("THESEUS") == "" {
-		t.Skip("THESEUS names no program: use `make browser`")
+		t.Skip("THESEUS names no program: use `make release-check GROUP=packages`")
 	}
 	ctx := open(t)
 	c := serve(t)

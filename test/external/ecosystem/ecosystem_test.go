@@ -1,5 +1,5 @@
 // Package ecosystem runs the etcd client code of other programs against a live Theseus
-// member. Run it with `make ecosystem`.
+// member. Run it with `make long AREA=other-programs`.
 package ecosystem
 
 import (
@@ -30,7 +30,7 @@ import (
 func member(t *testing.T) string {
 	t.Helper()
 	if os.Getenv("THESEUS") == "" {
-		t.Skip("THESEUS names no program: use `make ecosystem`")
+		t.Skip("THESEUS names no program: use `make long AREA=other-programs`")
 	}
 	host := fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(250), 1+rand.IntN(250), 1+rand.IntN(250)) // nobody else's
 	free := [2]string{host + ":2379", host + ":2380"}

@@ -1,4 +1,4 @@
-// The storage tests of Kubernetes, and one of ours: make k8s-suite runs them. Their etcd is
+// The storage tests of Kubernetes, and one of ours: make long AREA=kubernetes-storage runs them. Their etcd is
 // ./server, which starts ours. A newer one: go get -t k8s.io/apiserver/pkg/storage/...@vX.Y.Z
 module theseus/test/external/kubernetes
 

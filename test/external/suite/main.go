@@ -5,7 +5,7 @@
 //
 //	go run ./test/external/suite                     # all tests; about 40 minutes on two cores
 //	go run ./test/external/suite -run common/        # those whose name matches
-//	go run ./test/external/suite -quick              # the selection that CI runs
+//	go run ./test/external/suite -quick              # the selection of the release check
 //	go run ./test/external/suite -robustness -j 1    # the robustness scenarios instead
 //	go run ./test/external/suite -peer 3.7           # against real etcd instead
 //	go run ./test/external/suite -peer 3.7 -record   # and update real.txt
@@ -36,7 +36,7 @@ func main() {
 	}
 	var o options
 	flag.StringVar(&o.run, "run", "", "only the tests whose package/Name matches this regular expression")
-	flag.BoolVar(&o.quick, "quick", false, "only the selection that CI runs")
+	flag.BoolVar(&o.quick, "quick", false, "only the selection of the release check")
 	flag.BoolVar(&o.robustness, "robustness", false, "run the robustness scenarios instead of the other tests")
 	flag.StringVar(&o.peer, "peer", "", "run this real release (3.7) from build/peers in the place of ours")
 	flag.BoolVar(&o.record, "record", false, "with -peer: write what became of the tests to "+recordFile)

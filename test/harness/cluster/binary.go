@@ -4,11 +4,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 
 	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // Binary is a server program that a member can run.
@@ -78,10 +80,16 @@ func Etcd(t testing.TB, minor string) Binary {
 	return Binary{Name: minor, Path: Peer(t, minor, "etcd")}
 }
 
-// Peer returns the path of one program (etcd, etcdctl, etcdutl) of a real etcd.
+// inCI are the releases of etcd that CI builds.
+var inCI = []string{"3.4", "3.5.9", "3.5", "3.6", "3.7"}
+
+// Peer returns the path of one program (etcd, etcdctl, etcdutl) of a real etcd. Only the long tier has all releases.
 func Peer(t testing.TB, minor, program string) string {
 	t.Helper()
 	short.SkipExternal(t)
+	if !slices.Contains(inCI, minor) {
+		tier.Need(t, tier.Long)
+	}
 	dir := os.Getenv("THESEUS_PEERS")
 	if dir == "" {
 		dir = filepath.Join(Root(), "build", "peers")

@@ -13,12 +13,12 @@ import (
 )
 
 // GCS starts a server that speaks as Google Cloud Storage does, with a bucket named etcd, and has
-// gs:// mean it. 'make archives' builds it.
+// gs:// mean it. 'make long AREA=other-programs' builds it.
 func GCS(t *testing.T) {
 	t.Helper()
 	short.SkipExternal(t)
 	if os.Getenv("GCS_SERVER") == "" {
-		t.Skip("no server for gs://: make archives")
+		t.Skip("no server for gs://: make long AREA=other-programs")
 	}
 	host := FreeHost(t)
 	url := "http://" + host + ":9000"

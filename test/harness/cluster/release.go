@@ -35,7 +35,7 @@ func OwnReleases(t testing.TB) []version.Version {
 // ReleaseCommit returns the commit of a release of Theseus.
 func ReleaseCommit(release version.Version) string { return commits[release.String()] }
 
-// Release returns a release of Theseus, which it builds once into build/releases. THESEUS_RELEASE_DIR names a directory
+// Release returns a release of Theseus, which it builds once into build/theseus-releases. THESEUS_RELEASE_DIR names a directory
 // to take it from instead.
 func Release(t testing.TB, release version.Version) Binary {
 	t.Helper()
@@ -44,15 +44,15 @@ func Release(t testing.TB, release version.Version) Binary {
 		b.Path = filepath.Join(dir, "theseus-"+release.String())
 		return b
 	}
-	tier.Need(t, tier.Release)
-	b.Path = filepath.Join(Root(), "build", "releases", ReleaseCommit(release), "theseus")
+	tier.Need(t, tier.Long)
+	b.Path = filepath.Join(Root(), "build", "theseus-releases", ReleaseCommit(release), "theseus")
 	defer LockDir(t, filepath.Dir(b.Path))()
 	if _, err := os.Stat(b.Path); err == nil {
 		return b
 	}
 	const script = `git -C "$1" archive "$2" >source.tar
 		tar -xf source.tar
-		CGO_ENABLED=0 go build -buildvcs=false -o "$3.new" ./cmd/theseus
+		CGO_ENABLED=0 go build -trimpath -buildvcs=false -o "$3.new" ./cmd/theseus
 		mv "$3.new" "$3"`
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script, "sh", Root(), ReleaseCommit(release), b.Path)
 	cmd.Dir = t.TempDir()

@@ -12,13 +12,13 @@ import (
 	"theseus/test/harness/short"
 )
 
-// S3 starts a real S3 server with a bucket named etcd, and returns its endpoint. 'make archives'
+// S3 starts a real S3 server with a bucket named etcd, and returns its endpoint. 'make long AREA=other-programs'
 // builds the server, which takes too long for 'make test'.
 func S3(t *testing.T, o minio.MakeBucketOptions) (endpoint string, api *minio.Client) {
 	t.Helper()
 	short.SkipExternal(t)
 	if os.Getenv("S3_SERVER") == "" {
-		t.Skip("no S3 server: make archives")
+		t.Skip("no S3 server: make long AREA=other-programs")
 	}
 	t.Setenv("AWS_ACCESS_KEY_ID", "theseus")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "theseus-secret")

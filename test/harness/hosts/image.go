@@ -48,7 +48,7 @@ func (d Debian) Image(t testing.TB) string {
 		cluster.Missing(t, "this test needs a Docker engine: %v", err)
 	}
 	image := d.image()
-	cache := hosttest.Repository(t, "build/systemd")
+	cache := hosttest.Repository(t, "build/images")
 	defer cluster.LockDir(t, cache)()
 	id, err := hosttest.Command(t, time.Minute, "docker", "image", "inspect", "-f", "{{.Config.Labels.recipe}}", image)
 	if err != nil || id != d.recipeID() {

@@ -7,7 +7,7 @@ import "testing"
 func SkipSlow(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("slow; `make unit` runs it")
+		t.Skip("slow; `make test` runs it")
 	}
 }
 

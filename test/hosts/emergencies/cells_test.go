@@ -32,18 +32,17 @@ func (w way) setups() []setup {
 	})
 }
 
-// TestMatrix runs each emergency in one setup, which follows from its name. The weekly tier runs it in all.
+// TestMatrix runs each emergency in one setup, which follows from its name.
 func TestMatrix(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	runCells(t, hosts.Debian12, func(w way, s setup) bool {
 		all := w.setups()
-		chosen := all[crc32.ChecksumIEEE([]byte(w.name))%uint32(len(all))]
-		return s == chosen || (tier.Runs(tier.Weekly) && slices.Contains(all, s))
+		return s == all[crc32.ChecksumIEEE([]byte(w.name))%uint32(len(all))]
 	})
 }
 
 func TestDebian13(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	cells := map[string]setup{
 		"quorum-lost":    {systemd, false},
 		"wrong-flag":     {systemd, false},

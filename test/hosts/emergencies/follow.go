@@ -1,7 +1,7 @@
 // Package emergencies breaks a real etcd in the ways that bring people to these tools, and repairs it as a newcomer
 // would: with one SSH login, no inventory, and the commands that the output advises.
 //
-//	THESEUS_TIER=weekly go test -v ./test/hosts/emergencies -run TestMatrix/compose-tls/expired
+//	THESEUS_TIER=long go test -v ./test/hosts/emergencies -run TestMatrix/compose-tls/expired
 //
 // It needs what package hosts needs. The hosts boot once for each setup, and etcd is installed afresh for each way.
 package emergencies

@@ -19,7 +19,6 @@ type build string
 const (
 	crashesAtStart   build = "crashes-at-start"
 	crashesOnRequest build = "crashes-on-request" // on fatalRequest
-	foreign          build = "foreign"            // for another processor
 
 	// Theseus never sends this request. Without an election, a sound etcd answers it with an error.
 	fatalRequest = `/v3/election/leader -d '{"name": "eA=="}'`
@@ -36,15 +35,11 @@ func writeBuilds(t *testing.T) string {
 		check(t, os.Mkdir(filepath.Join(dir, string(b)), 0o755))
 		check(t, os.WriteFile(filepath.Join(dir, string(b), "etcd"), program, 0o755))
 	}
-	for _, minor := range []string{"3.4", "3.5", "3.6"} {
+	for _, minor := range []string{"3.5", "3.6"} {
 		write(build(minor), readEtcd(t, minor))
 	}
 	write(crashesAtStart, crashingIn(t, "etcdserver.NewServer"))
 	write(crashesOnRequest, crashingIn(t, "v3election.(*electionServer).Leader"))
-	const machineOffset = 18
-	program := readEtcd(t, "3.6")
-	program[machineOffset] = byte(elf.EM_S390)
-	write(foreign, program)
 	return dir
 }
 

@@ -12,7 +12,7 @@ import (
 
 // TestColleague undoes migrations of release 0.6.0 from an empty directory, with the last member stopped.
 func TestColleague(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	loneKubespray := kubespray
 	loneKubespray.hosts = 1
@@ -49,7 +49,7 @@ func TestColleague(t *testing.T) {
 
 // TestColleagueFinishes also rolls back afterwards, when the hosts have only the kept program.
 func TestColleagueFinishes(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, l := range []layout{hardWay, dockerPorts} {
 		t.Run(l.name, func(t *testing.T) {
@@ -65,7 +65,7 @@ func TestColleagueFinishes(t *testing.T) {
 
 // TestColleagueAfterKill rolls back a migration that was killed as it stopped its second member.
 func TestColleagueAfterKill(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	s := install(t, debian, 0)
 	s.migrateWithRelease(`& until [ "$(cat upgrade-*/journal.jsonl | grep -ac '"stopping"')" = 2 ]; do
 		kill -0 $! || exit; sleep 0.02; done 2>/dev/null; kill -9 $!`)

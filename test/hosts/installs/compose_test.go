@@ -20,7 +20,7 @@ func (s *site) expectUpToDate() {
 }
 
 func TestComposeWithEntrypointScripts(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	s := install(t, composeScripted, 0)
 	h := s.machines[0]
 	const file = inProject + "cat docker-compose.yml"

@@ -8,7 +8,7 @@ import (
 )
 
 func TestEachLauncherGetsItsExecutor(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	s := install(t, layout{name: "many-launchers", etcd: "3.5", hosts: 1, access: withSudo, engine: docker}, 0)
 	h := s.machines[0]
 	migrate := "theseus migrate " + s.login(h) + " --no-rehearsal 2>&1"

@@ -29,7 +29,7 @@ systemctl daemon-reload && systemctl start etcd`
 
 // The login reaches the engine only through sudo.
 func TestUnitWithItsImageInAVariable(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	const unit = " /etc/systemd/system/etcd.service"
 	s := install(t, dockerPorts, 0)
 	h := s.machines[0]
@@ -56,7 +56,7 @@ func TestUnitWithItsImageInAVariable(t *testing.T) {
 }
 
 func TestPodmanWithoutItsSocket(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	s := install(t, podmanRun, 0)
 	h := s.machines[0]
 	h.Run("systemctl disable --now podman.socket")
@@ -86,7 +86,7 @@ docker run -d --name etcd --net app -v /var/lib/etcd:/etcd-data "$image" /usr/lo
 docker rm -f first`
 
 func TestContainerWhoseAddressChanges(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	const address = "docker inspect -f '{{.NetworkSettings.Networks.app.IPAddress}}' etcd"
 	const version = "curl -fsS -m 10 http://$(" + address + "):2379/version"
 	s := install(t, dockerPorts, 0)

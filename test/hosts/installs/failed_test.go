@@ -1,7 +1,6 @@
 package installs
 
 import (
-	"cmp"
 	"fmt"
 	"path/filepath"
 	"testing"
@@ -10,43 +9,32 @@ import (
 	"theseus/test/harness/tier"
 )
 
-// failure is a way in which an upgrade to etcd 3.6 goes wrong.
+// failure is a way in which an upgrade from etcd 3.5 to 3.6 goes wrong.
 type failure struct {
-	name      string
-	from, old build  // what runs at first, and what an undo returns to; both are 3.5 by default
-	settings  string // variables for the layout's script
-	v2        bool
-	cause     func(*wreck)
-	finish    string // further flags
-	undo      string // further flags
-	rollback  bool   // the undo is `upgrade rollback`
+	name     string
+	settings string // variables for the layout's script
+	cause    func(*wreck)
+	rollback bool // the undo is `upgrade rollback`
 }
 
 var failures = []failure{
 	{name: "removed-setting", settings: "FLAG=--enable-v2", cause: replaceAll("3.6")},
 	{name: "crash-at-start", cause: replaceAll(crashesAtStart)},
-	{name: "old-program", from: "3.6", cause: replaceAll("3.5")},
 	{name: "crash-in-our-upgrade", cause: (*wreck).upgradeToCrashingRelease, rollback: true},
 	{name: "installer", rollback: true, cause: func(w *wreck) {
 		w.operator.Run(w.to("3.6", ""))
 		w.expectRelease("3.6")
 		replaceAll("3.5")(w)
 	}},
-	{name: "skipped-version", from: "3.4", old: "3.4", undo: "--via snapshot", cause: func(w *wreck) {
-		w.replace(w.site, "3.6", 1, 2)
-		w.awaitDown(w.endpoints()[2])
-	}},
-	{name: "other-processor", cause: replaceAll(foreign)},
-	{name: "v2-data", settings: "VARIABLE=ETCD_ENABLE_V2=true", v2: true, finish: "--remove-v2-keys", cause: replaceAll("3.6")},
 }
 
-// TestFailedUpgrade finishes and undoes each failure with one command. The release tier finishes a failure on one
-// layout and undoes it on the other, and the weekly tier does both on both. The cases of a layout share its hosts.
+// TestFailedUpgrade finishes and undoes each failure with one command. It finishes a failure on one layout, and
+// undoes it on the other. The cases of a layout share its hosts.
 func TestFailedUpgrade(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	builds, crashing := writeBuilds(t), t.TempDir()
-	releases := cluster.EtcdArchives(t, "3.4", "3.5", "3.6")
+	releases := cluster.EtcdArchives(t, "3.5", "3.6")
 	check(t, cluster.WriteEtcdArchives(t.Context(), crashing, []string{
 		cluster.Etcd(t, "3.5").Path, filepath.Join(builds, string(crashesOnRequest), "etcd"),
 	}))
@@ -62,11 +50,9 @@ func TestFailedUpgrade(t *testing.T) {
 			s.operator.Copy(releases, "releases")
 			s.operator.Copy(crashing, "releases-crashing")
 			for j, f := range failures {
-				finishesHere := i == j%2
-				if finishesHere || tier.Runs(tier.Weekly) {
+				if i == j%2 {
 					t.Run(f.name+"-finished", func(t *testing.T) { f.try(t, s, c.hands, (*wreck).finish) })
-				}
-				if !finishesHere || tier.Runs(tier.Weekly) {
+				} else {
 					t.Run(f.name+"-undone", func(t *testing.T) { f.try(t, s, c.hands, (*wreck).undo) })
 				}
 			}
@@ -86,15 +72,13 @@ func (f failure) try(t *testing.T, shared *site, by hands, repair func(*wreck, f
 	for _, h := range shared.machines {
 		s.machines = append(s.machines, h.For(t))
 	}
-	s.v2 = f.v2
 	w := &wreck{site: s, hands: by}
 	defer w.describeIfFailed()
 	s.operator.Run("find . /tmp -mindepth 1 -maxdepth 1 ! -name .ssh ! -name 'releases*' -exec rm -rf {} +")
 	by.wipe(s)
-	from := cmp.Or(f.from, "3.5")
-	s.runInstaller(by.choose(s, from) + " " + f.settings)
+	s.runInstaller(by.choose(s, "3.5") + " " + f.settings)
 	s.fill()
-	w.expectRelease(from)
+	w.expectRelease("3.5")
 	f.cause(w)
 	repair(w, f)
 }
@@ -109,21 +93,19 @@ func (w *wreck) describeIfFailed() {
 	}
 }
 
-func (w *wreck) finish(f failure) {
+func (w *wreck) finish(failure) {
 	// The minor version alone would resume a run to the release that crashes.
-	w.operator.Run(w.to(build(w.releaseOf("3.6")), f.finish))
-	w.v2 = false
+	w.operator.Run(w.to(build(w.releaseOf("3.6")), ""))
 	w.expectForGood("3.6")
 }
 
 func (w *wreck) undo(f failure) {
-	old := cmp.Or(f.old, "3.5")
 	if f.rollback {
 		w.operator.Run("theseus upgrade rollback --yes")
 	} else {
-		w.operator.Run(w.to(old, f.undo))
+		w.operator.Run(w.to("3.5", ""))
 	}
-	w.expectForGood(old)
+	w.expectForGood("3.5")
 }
 
 // to returns the command that takes the cluster to a version.

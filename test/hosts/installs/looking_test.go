@@ -35,7 +35,7 @@ func (s *site) deserves(p condition.Found) bool {
 
 // TestLookingStartsNothing examines members that are down, and then a Docker that its socket would start.
 func TestLookingStartsNothing(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, c := range []struct {
 		layout      layout

@@ -10,7 +10,7 @@ import (
 
 // TestRestartedByHand follows the instructions for launchers that the tool cannot edit.
 func TestRestartedByHand(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	const supervisor = "/usr/lib/python3/dist-packages/supervisor"
 	for _, c := range []struct {

@@ -34,7 +34,7 @@ func BenchmarkMigrate(b *testing.B) {
 
 // TestMatrix runs all layouts.
 func TestMatrix(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	type steps []func(*site)
 	for _, c := range []struct {
@@ -64,7 +64,7 @@ func TestMatrix(t *testing.T) {
 
 // TestRollBackRelease rolls back a migration that release 0.5.0 made, with its drop-in and its kept program.
 func TestRollBackRelease(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	old := cluster.Release(t, version.V(0, 5, 0)).Path
 	current := cluster.Theseus(t).Path
 	s := install(t, hardWay, 0)

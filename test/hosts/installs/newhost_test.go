@@ -8,7 +8,7 @@ import (
 )
 
 func TestReplaceHostWhilePinned(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	s := install(t, debian, 1)
 	s.applyAs("host", "kind: systemd, unit: etcd")
 	s.machines[2].Lose()
@@ -20,7 +20,7 @@ func TestReplaceHostWhilePinned(t *testing.T) {
 }
 
 func TestAddHostWithSiteCA(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	lone := kubespray
 	lone.hosts = 1
 	lone.route = byAddress
@@ -47,7 +47,7 @@ func TestAddHostWithSiteCA(t *testing.T) {
 }
 
 func TestAddHostToContainer(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	l := dockerPorts
 	l.access = asRoot
 	s := install(t, l, 1)

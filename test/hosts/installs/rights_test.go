@@ -10,7 +10,7 @@ import (
 
 // TestLookingWithoutRoot uses Debian's unit, which has an alias, and takes all settings from the environment.
 func TestLookingWithoutRoot(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	s := install(t, debian, 0)
 	onAll := func(line string) {
 		for _, h := range s.machines {
@@ -39,7 +39,7 @@ func TestLookingWithoutRoot(t *testing.T) {
 }
 
 func TestComposeProjectAfterDown(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	s := install(t, compose, 0)
 	h := s.machines[0]
 	h.Run("cd ~admin/store && docker-compose down")

@@ -11,7 +11,7 @@ import (
 
 // The site's own files follow an upgrade to the next etcd, and its rollback.
 func TestSettingsTravel(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	const restart = " && systemctl daemon-reload && systemctl restart etcd"
 	for _, c := range []struct {

@@ -142,9 +142,9 @@ func (s *site) issueCertificates(addresses string) {
 	}
 }
 
-// TestLayout checks the layouts themselves. With -keep, it leaves one to work on.
+// TestLayout installs a layout to work on; see -keep. The other tests install every layout too.
 func TestLayout(t *testing.T) {
-	tier.Need(t, tier.Weekly) // the other tests install every layout too
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, l := range layouts {
 		t.Run(l.name, func(t *testing.T) {

@@ -51,7 +51,7 @@ func (s *site) expectNoTraps() {
 }
 
 func TestPackageGuard(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	lone := debian
 	lone.hosts = 1
 	s := install(t, lone, 0)
@@ -80,7 +80,7 @@ func TestPackageGuard(t *testing.T) {
 }
 
 func TestComposeFileFollows(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	s := install(t, compose, 0)
 	h := s.machines[0]
 	const (

@@ -8,7 +8,7 @@ import (
 )
 
 func TestUnitWithAStartScript(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	const (
 		script = "/opt/kv/start.sh"
 		files  = "cat " + script + "; stat -c '%U %a' " + script + "; find /etc/systemd -name '*etcd*' | sort"

@@ -31,7 +31,7 @@ func (s *site) rollBackCleanly() {
 }
 
 func TestShellInTheUnit(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	s := install(t, unitShell, 0)
 	h := s.machines[0]
 	s.operator.Run(s.quickMigration())
@@ -65,7 +65,7 @@ func TestShellInTheUnit(t *testing.T) {
 }
 
 func TestRollBackAMisplacedProgram(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	old := cluster.Release(t, version.V(0, 6, 0)).Path
 	s := install(t, unitShell, 0)
 	h := s.machines[0]
@@ -77,7 +77,7 @@ func TestRollBackAMisplacedProgram(t *testing.T) {
 }
 
 func TestStartScriptsThatComputeSettings(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	s := install(t, unitShell, 0)
 	h := s.machines[0]
 	h.Run(`sed -i 's,^ExecStart=.*,ExecStart=/usr/local/bin/start,' ` + shellUnit + `

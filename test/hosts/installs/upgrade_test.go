@@ -13,7 +13,7 @@ import (
 	"theseus/test/harness/tier"
 )
 
-// TestUpgradeDebian upgrades etcd with one command, and reboots. CI stops there. In the release tier, a
+// TestUpgradeDebian upgrades etcd with one command, and reboots. CI stops there. In the long tier, a
 // colleague who has only SSH then rolls back.
 func TestUpgradeDebian(t *testing.T) {
 	s := install(t, debianTuned, 0)
@@ -32,7 +32,7 @@ func TestUpgradeDebian(t *testing.T) {
 	s.expectWords(untouched, programs)
 	s.expectMentions(first.Run("systemctl cat etcd"), "remove this file")
 	s.expectMentions(first.Run("cat /etc/default/etcd"), "InitialCorruptCheck=true", "ETCD_CORRUPT_CHECK_TIME")
-	if !tier.Runs(tier.Release) {
+	if !tier.Runs(tier.Long) {
 		return
 	}
 	first.Run("! apt-get -y purge etcd-server && /opt/theseus/*/build-*/etcdutl version")
@@ -49,7 +49,7 @@ func TestUpgradeDebian(t *testing.T) {
 }
 
 func TestUpgradeDebian13(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	s := install(t, debian13, 0)
 	const settings = "systemctl cat etcd | cat - /etc/default/etcd"
 	before := s.words(settings)
@@ -64,7 +64,7 @@ func TestUpgradeDebian13(t *testing.T) {
 }
 
 func TestUpgradeCompose(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	s := install(t, compose, 0)
 	h := s.machines[0]
 	// The first flag is gone in etcd 3.7.
@@ -86,7 +86,7 @@ func TestUpgradeCompose(t *testing.T) {
 }
 
 func TestUpgradeDockerScript(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	lone := dockerScript
 	lone.hosts = 1
 	lone.etcd = "3.5" // the tests' 3.4 is linked dynamically, and cannot run in an image without libraries
@@ -108,7 +108,7 @@ func TestUpgradeDockerScript(t *testing.T) {
 }
 
 func TestUpgradeKubespray(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	lone := kubespray
 	lone.hosts = 1
 	s := install(t, lone, 0)
@@ -128,7 +128,7 @@ func TestUpgradeKubespray(t *testing.T) {
 
 // The unit fills flags from their variables inside a shell command, which etcd 3.4 refuses.
 func TestUpgradeCentOS(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	lone := centos
 	lone.hosts = 1
 	lone.etcd = "3.2"

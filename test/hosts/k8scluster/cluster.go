@@ -120,7 +120,7 @@ func programs(t *testing.T) string {
 	short.SkipExternal(t)
 	dir := os.Getenv("THESEUS_KUBERNETES")
 	if dir == "" {
-		t.Skip("needs real Kubernetes nodes: run `make k8s-cluster`")
+		t.Skip("needs real Kubernetes nodes: `make long` has areas for them")
 	}
 	dir, err := filepath.EvalSymlinks(dir)
 	must(t, err)

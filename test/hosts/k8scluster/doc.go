@@ -5,7 +5,7 @@
 // a Service does not work; headless Services, DNS and port forwards do. Nothing can be pulled: the tests import
 // every image.
 //
-// `make k8s-cluster` builds the programs with build.sh, and runs the tests below this directory. They need:
+// `make long AREA="kubernetes-kubeadm kubernetes-helm"` builds the programs with build.sh, and runs the tests below this directory. They need:
 //
 //	THESEUS_KUBERNETES          the directory that build.sh filled; without it they are skipped
 //	THESEUS_KUBERNETES_CLUSTER  optional: a cluster that a test with -keep has left running, for [Reuse]

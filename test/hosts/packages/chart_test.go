@@ -23,7 +23,7 @@ var chartScenarios = map[string]func(*release){
 func TestChartFirstStart(t *testing.T) { startFromSnapshot(newRelease(t, newProcessNode)) }
 
 func TestChartProcesses(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	for name, scenario := range chartScenarios {
 		t.Run(name, func(t *testing.T) { scenario(newRelease(t, newProcessNode)) })
 	}
@@ -40,7 +40,7 @@ func TestChartProcesses(t *testing.T) {
 }
 
 func TestChartContainers(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	nodes := dockerNodes(cluster.Image(t))
 	for name, scenario := range chartScenarios {
 		t.Run(name, func(t *testing.T) { scenario(newRelease(t, nodes)) })
@@ -282,7 +282,7 @@ func startFromSnapshot(r *release) {
 	if next.Header.Revision <= lost.Header.Revision {
 		r.t.Errorf("revision %d is used again", next.Header.Revision)
 	}
-	if !tier.Runs(tier.Release) {
+	if !tier.Runs(tier.Long) {
 		return
 	}
 	// A pod that loses its volume later must join, and not go back to the snapshot.

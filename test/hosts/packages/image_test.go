@@ -78,11 +78,11 @@ func imageOldVolume(t *testing.T, image string) {
 	}
 }
 
-// oldImage returns the arguments of `docker run` for the image of 0.2.0. In the release tier it
+// oldImage returns the arguments of `docker run` for the image of 0.2.0. In the long tier it
 // builds that release from git. Otherwise it gives the current image the settings of the old one.
 func oldImage(t *testing.T, image string) []string {
 	t.Helper()
-	if !tier.Runs(tier.Release) {
+	if !tier.Runs(tier.Long) {
 		return []string{"-w", "/", "-e", "THESEUS_IMAGE=", "-e", "ETCD_DATA_DIR=/var/lib/theseus/data",
 			"-e", "ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379", "-e", "ETCD_ADVERTISE_CLIENT_URLS=http://localhost:2379", image}
 	}

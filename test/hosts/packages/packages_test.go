@@ -26,7 +26,7 @@ func madeFor(t *testing.T, system, end string) string {
 	t.Helper()
 	dir := os.Getenv("THESEUS_DIST")
 	if dir == "" {
-		t.Skip("there are no packages to test: run `make dist-check`")
+		t.Skip("there are no packages to test: run `make long AREA=packages`")
 	}
 	all, err := filepath.Glob(filepath.Join(dir, "theseus_*_"+system+"_"+end))
 	if err != nil || len(all) != 1 {
@@ -69,12 +69,13 @@ func newDebian(t *testing.T) debian {
 	if os.Getuid() != 0 {
 		cluster.Missing(t, "only root can install packages")
 	}
-	kept, err := filepath.Abs(filepath.Join(cluster.Root(), "build", "debian"))
+	kept, err := filepath.Abs(filepath.Join(cluster.Root(), "build", "images", "debian"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(kept); err != nil {
 		part := kept + ".part"
+		run(t, "mkdir", "-p", filepath.Dir(kept))
 		run(t, "rm", "-rf", part)
 		run(t, need(t, "debootstrap", "debootstrap"), "--variant=minbase", "--include=systemd,rpm", "stable", part)
 		if err := os.Rename(part, kept); err != nil {

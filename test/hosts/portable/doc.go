@@ -1,3 +1,3 @@
 // Package portable tests, on Linux, a binary with the fallbacks and refusals of the macOS build.
-// Run it with `make portable`.
+// Run it with `make long AREA=portable`.
 package portable

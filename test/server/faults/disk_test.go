@@ -150,7 +150,7 @@ func stalledLeader(t *testing.T) {
 
 // TestEquallySlowDisks: leadership stays where it is, alone and beside etcd.
 func TestEquallySlowDisks(t *testing.T) {
-	tier.Need(t, tier.Weekly)
+	tier.Need(t, tier.Long)
 	ours := cluster.Theseus(t)
 	for name, binaries := range map[string][]cluster.Binary{"alone": {ours, ours, ours}, "beside 3.7": {ours, cluster.Etcd(t, "3.7"), cluster.Etcd(t, "3.7")}} {
 		t.Run(name, func(t *testing.T) {
@@ -172,7 +172,7 @@ func TestEquallySlowDisks(t *testing.T) {
 
 // TestFullDisk fills the small file system of a leader: first almost, then completely.
 func TestFullDisk(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=128m"); err != nil {
 		cluster.Missing(t, "this test needs the right to mount: %v", err)

@@ -19,7 +19,7 @@ import (
 // is made the leader before each fault.
 func TestFailover(t *testing.T) {
 	mixes := []string{"theseus theseus theseus", "theseus theseus 3.5", "theseus 3.7 3.7"}
-	if tier.Runs(tier.Weekly) {
+	if tier.Runs(tier.Long) {
 		mixes = append(mixes, "theseus 3.5 3.5", "theseus theseus 3.7", "3.5 theseus theseus", "3.7 theseus theseus", "theseus 3.4 3.4",
 			"theseus theseus theseus theseus theseus")
 	}
@@ -66,7 +66,7 @@ func failoverHistory(t *testing.T, programs []string) {
 	}
 	if victim.Binary.Ours() {
 		faults = append(faults, func() func() { return delaySyncs(t, victim, stalled) })
-		if binaries[2].Ours() || tier.Runs(tier.Weekly) {
+		if binaries[2].Ours() || tier.Runs(tier.Long) {
 			faults = append(faults, func() func() { return delaySyncs(t, victim, 500*time.Millisecond) })
 		}
 	}

@@ -91,7 +91,7 @@ func slowSurvivors(t *testing.T) {
 
 // slowBesideEtcd: etcd followers respond to no heartbeat during a sync, which must not cost the leader its quorum.
 func slowBesideEtcd(t *testing.T) {
-	tier.Need(t, tier.Weekly)
+	tier.Need(t, tier.Long)
 	etcd := cluster.Etcd(t, "3.7")
 	c := cluster.New(t, cluster.Options{Binaries: []cluster.Binary{cluster.Theseus(t), etcd, etcd}})
 	makeLeader(t, c, 0)

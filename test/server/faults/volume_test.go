@@ -19,7 +19,7 @@ import (
 // TestHistoryFillsTheVolume overwrites one key on a volume that is smaller than the quota. etcd exits there,
 // and Theseus must be able to take over what it leaves.
 func TestHistoryFillsTheVolume(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	for _, first := range []cluster.Binary{cluster.Theseus(t), cluster.Etcd(t, "3.5")} {
 		t.Run(first.Name, func(t *testing.T) {
 			dir := t.TempDir()

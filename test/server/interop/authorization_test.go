@@ -449,7 +449,7 @@ func matrixOf(t *testing.T, b cluster.Binary, tls bool, key string, a *cluster.A
 
 // TestSameAuthorization compares who may do what with real etcd 3.7.
 func TestSameAuthorization(t *testing.T) {
-	tier.Need(t, tier.Weekly) // in the short form, TestDifferential compares requests with partial permissions
+	tier.Need(t, tier.Long) // in the short form, TestDifferential compares requests with partial permissions
 	a := cluster.NewAuthority(t)
 	for i, cn := range []string{"", "reader", "prefix", "stranger", "deleted", "root"} {
 		a.Issue("client"+cn, cn, int64(i)+3)

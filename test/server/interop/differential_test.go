@@ -35,11 +35,11 @@ const diffBatchRequests = 60
 // a request that splits etcd by itself. Half of the requests are sent in an unusual encoding.
 //
 // THESEUS_SEED replays a run, THESEUS_BATCHES makes it longer, and THESEUS_RELEASES selects the
-// etcd releases. Below the weekly tier the seed is fixed, so that a failure in CI is caused by
+// etcd releases. Below the long tier the seed is fixed, so that a failure in CI is caused by
 // the change under test.
 func TestDifferential(t *testing.T) {
 	releases, seed, batches := []string{"3.5.9", "3.7"}, uint64(1), uint64(6)
-	if tier.Runs(tier.Weekly) {
+	if tier.Runs(tier.Long) {
 		releases = []string{
 			"3.0", "3.1", "3.2.18", "3.2", "3.3.10", "3.3", "3.4",
 			"3.5.0", "3.5.9", "3.5.21", "3.5", "3.6.0", "3.6", "3.7",

@@ -148,7 +148,7 @@ func TestWayBack(t *testing.T) {
 		{"3.7 to 3.4", []string{"3.4"}},
 		{"3.7 to 3.6 to 3.5 to 3.4", []string{"3.6", "3.5", "3.4"}},
 	} {
-		if !tier.Runs(tier.Release) && len(tt.steps) == 1 {
+		if !tier.Runs(tier.Long) && len(tt.steps) == 1 {
 			continue
 		}
 		t.Run(tt.name, func(t *testing.T) {
@@ -264,7 +264,7 @@ func TestDowngradeCancel(t *testing.T) {
 // has one member of Theseus, as leader and as follower. That one stays as it is, so each
 // step has to be cancelled when the others are there, and its version is held by them.
 func TestEtcdsDowngrade(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	for _, leads := range []bool{true, false} {
 		t.Run(fmt.Sprintf("theseus leads %v", leads), func(t *testing.T) {
 			ours := cluster.Theseus(t)

@@ -139,7 +139,7 @@ func wellKnown(t *testing.T, minor int) map[string][]string {
 // writes its first member's log as JSON, and those of the others for people.
 func TestSameMessages(t *testing.T) {
 	minors := []string{"", "3.7"}
-	if tier.Runs(tier.Weekly) {
+	if tier.Runs(tier.Long) {
 		minors = []string{"", "3.5", "3.6", "3.7"}
 	}
 	for _, minor := range minors {

@@ -49,7 +49,7 @@ const (
 )
 
 func (w when) now(leads bool) bool {
-	return tier.Runs(tier.Weekly) || w == always || w == oursLeads && leads || w == etcdLeads && !leads
+	return tier.Runs(tier.Long) || w == always || w == oursLeads && leads || w == etcdLeads && !leads
 }
 
 var steps = []step{
@@ -72,7 +72,7 @@ var steps = []step{
 // or all in the long form.
 func cells(t *testing.T, all ...string) []string {
 	t.Helper()
-	if tier.Runs(tier.Weekly) {
+	if tier.Runs(tier.Long) {
 		return all
 	}
 	short := slices.DeleteFunc(slices.Clone(all), func(m string) bool { return m != "3.4" && m != "3.6" })
@@ -84,12 +84,12 @@ func cells(t *testing.T, all ...string) []string {
 
 // TestMixed does everything to clusters of Theseus and each etcd, with either of them
 // leading, and compares the members after each thing. At the end etcd gets the
-// directory of Theseus back. The weekly tier makes it long.
+// directory of Theseus back. The long tier makes it long.
 func TestMixed(t *testing.T) {
 	t.Parallel()
 	for _, minor := range cells(t, "3.1", "3.2", "3.3", "3.4", "3.5", "3.6", "3.7") {
 		for _, leads := range []bool{true, false} {
-			if !tier.Runs(tier.Weekly) && leads != (minor == "3.4") {
+			if !tier.Runs(tier.Long) && leads != (minor == "3.4") {
 				continue // the short form has each kind of leader once
 			}
 			who := map[bool]string{true: "theseus leads", false: "etcd leads"}[leads]

@@ -35,7 +35,7 @@ type oldest struct {
 
 func newOldest(t *testing.T, release string, size int) *oldest {
 	t.Helper()
-	tier.Need(t, tier.Weekly)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	o := &oldest{t: t, etcd: cluster.Etcd(t, release), ours: cluster.Theseus(t)}
 	o.ours.Args = append(o.ours.Args, "--snapshot-catchup-entries", "10")

@@ -34,7 +34,7 @@ func TestPinnedAuthorization(t *testing.T) {
 		{release: "3.4", signed: true}, {release: "3.5", signed: true},
 		{release: "3.3"}, {release: "3.5.9"}, {release: "3.6"},
 	} {
-		if c.always || tier.Runs(tier.Weekly) {
+		if c.always || tier.Runs(tier.Long) {
 			t.Run(fmt.Sprintf("%s-signed-%t", c.release, c.signed), func(t *testing.T) {
 				t.Parallel()
 				comparePinned(t, cluster.Etcd(t, c.release), c.signed)

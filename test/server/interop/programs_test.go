@@ -280,7 +280,7 @@ func newestEtcd(t testing.TB) cluster.Binary { return cluster.Etcd(t, "3.7") }
 // TestEveryClient: programs with the Go client of each version, with Python's, and Patroni, do
 // what they do with etcd, also while one member after the other is killed and comes back.
 func TestEveryClient(t *testing.T) {
-	tier.Need(t, tier.Weekly)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	clients := append(goClientsBuilt(t), pythonClients(t)...)
 	for name, binary := range map[string]func(testing.TB) cluster.Binary{"theseus": cluster.Theseus, "etcd": newestEtcd} {

@@ -146,7 +146,7 @@ func (x *ruleTest) swap(member int, to cluster.Binary) {
 func TestDisputedRequests(t *testing.T) {
 	t.Parallel()
 	applied := map[string]int{"3.4": 6, "3.5.9": 6, "3.5": 1}
-	if tier.Runs(tier.Weekly) {
+	if tier.Runs(tier.Long) {
 		applied["3.5.0"], applied["3.5.21"], applied["3.6.0"], applied["3.6"], applied["3.7"] = 6, 6, 4, 0, 0
 	}
 	for release, want := range applied {

@@ -25,7 +25,7 @@ const minute = time.Minute
 // takes connections and never reads, holds up the others or makes them grow: what is
 // queued for it is bounded.
 func TestStuckPeers(t *testing.T) {
-	tier.Need(t, tier.Weekly)
+	tier.Need(t, tier.Long)
 	c := cluster.New(t, cluster.Options{Size: 3})
 	lead(t, c, true)
 	stuck, others := c.Members[2], c.Client(0, 1)
@@ -100,7 +100,7 @@ func flood(t *testing.T, cli *clientv3.Client, key string) (worst time.Duration)
 	t.Helper()
 	value := strings.Repeat("x", 1<<20)
 	large := 60
-	if tier.Runs(tier.Weekly) {
+	if tier.Runs(tier.Long) {
 		large = 200
 	}
 	began := time.Now()

@@ -19,7 +19,7 @@ func TestCatchUpBySmallerSnapshot(t *testing.T) {
 	for _, binary := range []cluster.Binary{ours, cluster.Etcd(t, "3.7")} {
 		t.Run(binary.Name, func(t *testing.T) {
 			if binary.Name == ours.Name {
-				tier.Need(t, tier.Weekly)
+				tier.Need(t, tier.Long)
 			}
 			c := cluster.New(t, cluster.Options{Size: 3, Proxied: true, Binaries: []cluster.Binary{ours, ours, binary}})
 			late, client := c.Members[2], c.Client(0, 1)

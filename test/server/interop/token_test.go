@@ -19,7 +19,7 @@ import (
 func TestTokenAcrossMembers(t *testing.T) {
 	t.Parallel()
 	releases := []string{"3.4", "3.7"}
-	if tier.Runs(tier.Weekly) {
+	if tier.Runs(tier.Long) {
 		releases = []string{"3.1", "3.2.18", "3.2", "3.3.10", "3.3", "3.4", "3.5.0", "3.5.9", "3.5.21", "3.5", "3.6.0", "3.6", "3.7"}
 	}
 	for _, release := range releases {

@@ -235,7 +235,7 @@ func TestTrapReads(t *testing.T) {
 			var done atomic.Int64
 			var failed atomic.Int64
 			want := int64(2000)
-			if tier.Runs(tier.Weekly) {
+			if tier.Runs(tier.Long) {
 				want = 10_000
 			}
 			var wg sync.WaitGroup
@@ -296,7 +296,7 @@ func TestTrapReads(t *testing.T) {
 func TestTrapRestarts(t *testing.T) {
 	t.Parallel()
 	times := 10
-	if tier.Runs(tier.Weekly) {
+	if tier.Runs(tier.Long) {
 		times = 200
 	}
 	for _, minor := range []string{"3.4", "3.7"} {

@@ -22,7 +22,7 @@ func TestV2Differential(t *testing.T) {
 	seed, rounds := numberFromEnv(t, "THESEUS_SEED", 1), numberFromEnv(t, "THESEUS_BATCHES", 8)
 	for i, minor := range []string{"3.3", "3.5", "3.4"} {
 		for j, kind := range []string{"alone", "mixed"} {
-			if !tier.Runs(tier.Weekly) && i+j != 1 { // the short form has 3.3 mixed and 3.5 alone
+			if !tier.Runs(tier.Long) && i+j != 1 { // the short form has 3.3 mixed and 3.5 alone
 				continue
 			}
 			t.Run(minor+"/"+kind, func(t *testing.T) {

@@ -152,7 +152,7 @@ func TestV2Upgrade(t *testing.T) {
 
 // TestV2Downgrade gives v2 data that was written at the newest cluster version to an older etcd.
 func TestV2Downgrade(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, minor := range []string{"3.5", "3.4"} {
 		t.Run(minor, func(t *testing.T) {
@@ -174,7 +174,7 @@ func TestV2Downgrade(t *testing.T) {
 // TestV2Recovery: v2 data outlasts --force-new-cluster and reaches a new member in a snapshot of
 // more than 64 MiB. A copy of the database alone starts with an empty v2 store.
 func TestV2Recovery(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := v2Cluster(t, cluster.Options{Args: []string{"--enable-v2", "--snapshot-count", "20", "--snapshot-catchup-entries", "5"}})
 	m := c.Members[0]

@@ -158,7 +158,7 @@ func TestWipedMemberIsHeld(t *testing.T) {
 	for _, state := range []string{"existing", "new"} {
 		t.Run(state, func(t *testing.T) {
 			if state == "existing" {
-				tier.Need(t, tier.Release)
+				tier.Need(t, tier.Long)
 			}
 			eachMix(t, func(t *testing.T, c *cluster.Cluster) {
 				m := c.Members[0]

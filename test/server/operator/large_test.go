@@ -65,7 +65,7 @@ func withinBudget(t *testing.T, m *cluster.Member, bytes int, when string) {
 
 // TestLargerThanItsBudget: 2 GB on 256 MB are loaded, started from, listed, and given back.
 func TestLargerThanItsBudget(t *testing.T) {
-	tier.Need(t, tier.Weekly)
+	tier.Need(t, tier.Long)
 	const keys, valueBytes, budget = 500_000, 4000, 256_000_000
 	c := cluster.New(t, cluster.Options{Args: []string{"--memory-budget=256MB", "--quota-backend-bytes=-1", "--compaction-batch-limit=10000"}})
 	m, ctx := c.Members[0], t.Context()
@@ -145,7 +145,7 @@ func TestCatchUpFromSegments(t *testing.T) {
 	for _, b := range []cluster.Binary{cluster.Theseus(t), cluster.Etcd(t, "3.5")} {
 		t.Run(b.Name, func(t *testing.T) {
 			if b.Name == "3.5" {
-				tier.Need(t, tier.Weekly)
+				tier.Need(t, tier.Long)
 			}
 			// The leader must stay: another would not know what the follower needs.
 			c := cluster.New(t, cluster.Options{Binaries: []cluster.Binary{cluster.Theseus(t), cluster.Theseus(t), b}, Args: []string{"--max-wals=1", "--election-timeout=5000"}})

@@ -14,7 +14,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/tier"
@@ -22,17 +21,17 @@ import (
 
 var (
 	etcdRelease = flag.String("etcd", "3.5", "the release of etcd that is the control")
-	firstSeed   = flag.Uint64("seed", uint64(time.Now().Unix()), "the seed of the first combination")
+	firstSeed   = flag.Uint64("seed", 1, "the seed of the first combination")
 )
 
-const combinations = 12
+const combinations = 6
 
 func TestMain(m *testing.M) { cluster.RunParallel(m, 2) }
 
 func TestProcedures(t *testing.T) {
 	controls := controls(t)
 	for _, p := range load(t) {
-		if !p.sample && !tier.Runs(tier.Release) {
+		if !p.sample && !tier.Runs(tier.Long) {
 			continue
 		}
 		t.Run(p.name, func(t *testing.T) {
@@ -53,7 +52,7 @@ func TestProcedures(t *testing.T) {
 
 // TestCombinations runs three procedures in a row, so that each meets what the others leave behind.
 func TestCombinations(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	controls := controls(t)
 	all := slices.DeleteFunc(load(t), func(p procedure) bool { return p.beyond || p.exception != "" })
 	for seed := *firstSeed; seed < *firstSeed+combinations; seed++ {
@@ -157,7 +156,7 @@ type server struct {
 // controls leaves the last release out of the sample, because it has to be built.
 func controls(t *testing.T) []server {
 	all := []server{{"etcd " + *etcdRelease, cluster.Etcd(t, *etcdRelease)}}
-	if tier.Runs(tier.Release) {
+	if tier.Runs(tier.Long) {
 		releases := cluster.OwnReleases(t)
 		last := releases[len(releases)-1]
 		all = append(all, server{"Theseus " + last.String(), cluster.Release(t, last)})

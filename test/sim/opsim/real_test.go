@@ -161,7 +161,7 @@ func (s *sample) replay(t *testing.T, binary cluster.Binary) {
 func TestModelAgreesWithRealProcesses(t *testing.T) {
 	short.SkipSlow(t)
 	for seed := uint64(1); seed <= 20; seed++ {
-		if !tier.Runs(tier.Release) && seed != 6 { // a run with etcd
+		if !tier.Runs(tier.Long) && seed != 6 { // a run with etcd
 			continue
 		}
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -23,11 +23,6 @@ func TestMain(m *testing.M) {
 // run runs the runner in the module under testdata, and returns its output without the times.
 func run(t *testing.T, wantCode int, args ...string) string {
 	t.Helper()
-	return runIn(t, "testdata", wantCode, args...)
-}
-
-func runIn(t *testing.T, dir string, wantCode int, args ...string) string {
-	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -37,8 +32,8 @@ func runIn(t *testing.T, dir string, wantCode int, args ...string) string {
 		t.Fatal(err)
 	}
 	cmd := exec.Command(runner, args...)
-	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "RUNNER="+runner, results.FileVariable+"=")
+	cmd.Dir = "testdata"
+	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(runner)+":"+os.Getenv("PATH"), results.FileVariable+"=")
 	out, err := cmd.CombinedOutput()
 	if code := cmd.ProcessState.ExitCode(); code != wantCode {
 		t.Fatalf("exit code %d, want %d: %v\n%s", code, wantCode, err, out)
@@ -48,7 +43,7 @@ func runIn(t *testing.T, dir string, wantCode int, args ...string) string {
 
 func TestPassingRunPrintsPackagesAndSkips(t *testing.T) {
 	t.Parallel()
-	got := run(t, 0, "test", "-vet", "off", "-run", "Pass|Skip", "./sample")
+	got := run(t, 0, "test", "-run", "Pass|Skip", "./sample")
 	want := `ok  	fixture/sample
 
 2 passed, 0 failed, 3 skipped
@@ -69,11 +64,13 @@ func TestFailuresStayVisible(t *testing.T) {
 		"-run Exit ./sample":             {"last words", failed + "TestExit\n"},
 		"-v -run Fail|Pass ./sample":     {"got 1, want 2", "all is well"},
 		"./broken":                       {"undefined: missing", "[build failed]", "failed: fixture/broken\n"},
+		"./sample TestPass TestGone":     {"TestGone did not run"},
+		"./sample TestSkip/a":            {"TestSkip/a did not run"},
 		"./absent":                       {"directory not found"},
 	} {
 		t.Run(args, func(t *testing.T) {
 			t.Parallel()
-			got := run(t, 1, strings.Fields("test -vet off "+args)...)
+			got := run(t, 1, strings.Fields("test "+args)...)
 			for _, want := range wants {
 				if !strings.Contains(got, want) {
 					t.Errorf("no %q in\n%s", want, got)
@@ -83,15 +80,15 @@ func TestFailuresStayVisible(t *testing.T) {
 	}
 }
 
-func TestStepsGoOnAfterAFailureAndMergeResults(t *testing.T) {
+func TestGroupsGoOnAfterAFailureAndMergeResults(t *testing.T) {
 	t.Parallel()
-	_, got, _ := strings.Cut(run(t, 1, "steps", "./step.sh", "Fail", "Wanted", "Skip"), "Summary\n")
-	want := `FAILED  Fail
-passed  Wanted
-passed  Skip
+	_, got, _ := strings.Cut(run(t, 1, "groups", "groups.txt", "ci"), "\nSummary")
+	_, got, _ = strings.Cut(got, "\n") // the commit
+	want := `FAILED  first
+passed  second (over its budget of)
 failed: fixture/sample TestFail
     sample_test.go:10: got 1, want 2
-2 passed, 1 failed, 2 skipped
+3 passed, 1 failed, 2 skipped
     2 skipped: needs a disk (fixture/sample TestSkip/a, ...)
 `
 	if got != want {
@@ -99,24 +96,21 @@ failed: fixture/sample TestFail
 	}
 }
 
-func TestRepeatGoesOnAfterAFailureAndCounts(t *testing.T) {
-	t.Setenv("MARKER", filepath.Join(t.TempDir(), "marker"))
-	got := run(t, 1, "repeat", "2", "-vet", "off", "-run", "Fail|Pass|FirstTime", "./sample")
-	want := `
-2 of 2 runs failed
-    2 of 2: fixture/sample TestFail
-    1 of 2: fixture/sample TestBadFirstTime
-`
-	if !strings.HasSuffix(got, want) {
-		t.Errorf("got\n%s\nwant it to end with%s", got, want)
+func TestCasesSelectExactlyTheirTests(t *testing.T) {
+	t.Parallel()
+	if got := run(t, 0, "test", "./sample", "TestPass"); !strings.Contains(got, "1 passed, 0 failed, 0 skipped") {
+		t.Error(got)
+	}
+	if got, want := runPattern([]string{"TestA/3.5", "TestB"}), `^TestA$/^3\.5$|^TestB$`; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
 
-func TestRepeatRefusesABadCount(t *testing.T) {
+func TestAnUnknownGroupIsRefused(t *testing.T) {
 	t.Parallel()
-	for _, count := range []string{"0", "ten"} {
-		if got := run(t, 1, "repeat", count, "./sample"); !strings.Contains(got, "1 or more") {
-			t.Errorf("%s: %s", count, got)
+	for _, names := range [][]string{{"long"}, {"long", "absent"}, {"ci", "first", "third"}} {
+		if got := run(t, 1, append([]string{"groups", "groups.txt"}, names...)...); !strings.Contains(got, "name one or more of") {
+			t.Errorf("%q: %s", names, got)
 		}
 	}
 }

@@ -44,7 +44,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestGolden(t *testing.T) {
-	tier.Need(t, tier.Weekly)
+	tier.Need(t, tier.Long)
 	real := cluster.Peer(t, "3.7", "etcdctl")
 	scripts, err := filepath.Glob("testdata/golden/*.txt")
 	if err != nil || len(scripts) == 0 {

@@ -26,12 +26,12 @@ import (
 )
 
 // TestNamesTheBottleneck brings one trouble after the other into a real cluster, and waits
-// until the first line names it. In the weekly tier the cluster is each real etcd too, and the
+// until the first line names it. In the long tier the cluster is each real etcd too, and the
 // disk of a member is slow; without, that is judged by what etcd once showed (TestRecorded).
 func TestNamesTheBottleneck(t *testing.T) {
 	short.SkipSlow(t)
 	t.Run("theseus", func(t *testing.T) { troubles(t, cluster.Theseus(t)) })
-	if !tier.Runs(tier.Weekly) {
+	if !tier.Runs(tier.Long) {
 		return
 	}
 	for _, minor := range []string{"3.4", "3.5", "3.6", "3.7"} {
@@ -56,7 +56,7 @@ func troubles(t *testing.T, b cluster.Binary) {
 		defer load(t, c, "/shop/carts/")()
 		names(t, c, "load of /shop/carts/")
 	})
-	if tier.Runs(tier.Release) {
+	if tier.Runs(tier.Long) {
 		t.Run("slow disk", func(t *testing.T) {
 			defer slowDisk(t, far)()
 			defer load(t, c, "/shop/carts/")()

@@ -13,7 +13,7 @@ import (
 )
 
 func TestCleanAfterAnUpgrade(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	dir := t.TempDir()
 	old := cluster.Etcd(t, "3.5")
 	own := filepath.Join(dir, "bin", "etcd")

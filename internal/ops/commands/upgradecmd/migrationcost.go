@@ -16,7 +16,7 @@ import (
 	"theseus/internal/ops/upgrade/rollout"
 )
 
-// The estimate's rates, rounded from `make bench-commands`.
+// The estimate's rates, rounded from `make bench NAME=commands`.
 const (
 	restartTime   = 3 * time.Second // of a member or its copy, with the checks on its host
 	restartPerGiB = 8 * time.Second

@@ -76,7 +76,7 @@ func (o outcome) ends(t *testing.T, want string, code int) outcome {
 }
 
 func releases() []string {
-	if tier.Runs(tier.Weekly) {
+	if tier.Runs(tier.Long) {
 		return []string{"3.5", "3.4", "3.6", "3.7"}
 	}
 	return []string{"3.5"}

@@ -25,7 +25,7 @@ import (
 // THESEUS_SEEDS sets their number, and THESEUS_SEED the first.
 func TestSeededDamage(t *testing.T) {
 	seeds := 6
-	if tier.Runs(tier.Weekly) {
+	if tier.Runs(tier.Long) {
 		seeds = 250
 	}
 	seeds, err := strconv.Atoi(cmp.Or(os.Getenv("THESEUS_SEEDS"), strconv.Itoa(seeds)))

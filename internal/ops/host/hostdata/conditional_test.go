@@ -89,7 +89,7 @@ func TestRevertKilledAnywhere(t *testing.T) {
 	for _, step := range []volume.Op{volume.Activate, volume.Revert} {
 		t.Run(string(step), func(t *testing.T) {
 			if step != volume.Revert {
-				tier.Need(t, tier.Release)
+				tier.Need(t, tier.Long)
 			}
 			t.Parallel()
 			for n, killed := 1, true; killed; n++ {

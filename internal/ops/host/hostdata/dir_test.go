@@ -186,7 +186,7 @@ func TestKilledAnywhere(t *testing.T) {
 	for name, l := range layouts {
 		t.Run(name, func(t *testing.T) {
 			if name != "separate WAL" {
-				tier.Need(t, tier.Release)
+				tier.Need(t, tier.Long)
 			}
 			for _, step := range []volume.Op{volume.Stage, volume.Activate} {
 				for n, killed := 1, true; killed; n++ {

@@ -68,7 +68,7 @@ func TestLinkedWALStaysOnItsDisk(t *testing.T) {
 }
 
 func TestLinkedWALKilledAnywhere(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	for _, c := range []struct{ killed, then volume.Op }{
 		{volume.Activate, volume.Activate}, {volume.Activate, volume.Revert}, {volume.Revert, volume.Revert},
 	} {

@@ -288,7 +288,7 @@ func tryKeyFiles(t *testing.T) {
 // TestSlowProxy: the proxy takes longer than a host that is reached directly may.
 func TestSlowProxy(t *testing.T) {
 	needOpenSSH(t)
-	tier.Need(t, tier.Weekly)
+	tier.Need(t, tier.Long)
 	s := startConfigured(t)
 	s.configure(t, "IdentityFile DIR/id\nUserKnownHostsFile DIR/home/.ssh/known_hosts\nHostName 127.0.0.1\nPort PORT\n"+
 		"Host slow\nProxyCommand sh -c 'sleep "+seconds(sshConnect*3/2)+";"+

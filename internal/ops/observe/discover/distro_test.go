@@ -54,7 +54,7 @@ func TestDistributions(t *testing.T) {
 	for name, script := range nodes {
 		t.Run(name, func(t *testing.T) {
 			if name == "k0s" {
-				tier.Need(t, tier.Release)
+				tier.Need(t, tier.Long)
 			}
 			l := newLab(t)
 			site := l.site()

@@ -1,7 +1,7 @@
 // Package kubeobject decodes what a Kubernetes API server stores to the YAML that kubectl prints.
 //
 // It does not link the Kubernetes libraries, which would slow the start of every command. Field names come from
-// schema.txt, which `make k8s-objects` derives from k8s.io/api and compares with that module's own encoders.
+// schema.txt, which `make long AREA=kubernetes-storage` derives from k8s.io/api and compares with that module's own encoders.
 // Like kubectl, it leaves out managedFields.
 package kubeobject
 

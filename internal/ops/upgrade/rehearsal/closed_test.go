@@ -89,7 +89,7 @@ func TestClientName(t *testing.T) {
 func TestCopyIsClosed(t *testing.T) {
 	t.Parallel()
 	minors := []string{"3.4"}
-	if tier.Runs(tier.Release) {
+	if tier.Runs(tier.Long) {
 		minors = append(minors, "2.3", "3.0", "3.1", "3.2", "3.3", "3.5", "3.6", "3.7")
 	}
 	for _, minor := range minors {

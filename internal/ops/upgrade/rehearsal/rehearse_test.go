@@ -138,7 +138,7 @@ func TestRehearse(t *testing.T) {
 // TestRehearseHops carries other ways out on copies: real etcd to real etcd, and from
 // Theseus back. It takes a minute or two, since real etcd ends slowly with streams open.
 func TestRehearseHops(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	theseus := cluster.Theseus(t)
 	for _, k := range []struct {
 		from, to cluster.Binary
@@ -312,10 +312,10 @@ func TestTransferFile(t *testing.T) {
 // TestRehearse_beforeDowngrades checks that a rehearsal rolls a member back under the version
 // pin, for releases that have no other rollback path.
 func TestRehearse_beforeDowngrades(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	minors := []string{"3.3"}
-	if tier.Runs(tier.Weekly) {
+	if tier.Runs(tier.Long) {
 		minors = append(minors, "3.2", "3.1")
 	}
 	for _, minor := range minors {

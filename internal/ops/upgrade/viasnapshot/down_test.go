@@ -158,14 +158,10 @@ func (w wreck) serves(minor int, keys string) {
 // The third member was last up before the upgrade. An old program has failed on the first, and one that skips a version
 // on the third.
 func TestHalfUpgradedDataGoesToEveryOlderEtcd(t *testing.T) {
+	tier.Need(t, tier.Long)
 	for from := 4; from <= 7; from++ {
 		for to := range from {
 			t.Run(fmt.Sprintf("3.%d to 3.%d", from, to), func(t *testing.T) {
-				if from == 6 && to == 4 {
-					tier.Need(t, tier.Release)
-				} else {
-					tier.Need(t, tier.Weekly)
-				}
 				w := newWreck(t, from-1)
 				w.kill()
 				behind, saved := w.Members[2], filepath.Join(t.TempDir(), "saved")
@@ -200,7 +196,7 @@ func (w wreck) dies(m *cluster.Member, minor int) {
 }
 
 func TestOldDataReturnsUntilTheNewHasCommitted(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	ctx, w := t.Context(), newWreck(t, 5)
 	keys := w.kill()
 	if copies, err := w.job(4).CopyAside(ctx); err != nil || len(copies) != 3 {

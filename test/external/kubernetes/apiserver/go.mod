@@ -1,4 +1,4 @@
-// A kube-apiserver on real members: make k8s-apiserver builds it and runs the test.
+// A kube-apiserver on real members: make long AREA=kubernetes-apiserver builds it and runs the test.
 // The version of k8s.io/client-go is the newest kube-apiserver's too.
 module theseus/test/external/kubernetes/apiserver
 

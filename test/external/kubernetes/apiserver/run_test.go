@@ -34,7 +34,7 @@ const objects = 2000 // that nobody touches
 func TestUnderAPIServer(t *testing.T) {
 	names := strings.Fields(os.Getenv("APISERVERS"))
 	if len(names) == 0 {
-		t.Fatal("APISERVERS names no version: run make k8s-apiserver")
+		t.Fatal("APISERVERS names no version: run make long AREA=kubernetes-apiserver")
 	}
 	for _, name := range names {
 		program := filepath.Join(programsOf(name), "kube-apiserver")

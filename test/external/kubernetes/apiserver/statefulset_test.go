@@ -33,7 +33,7 @@ const space = "prod"
 func TestStatefulSet(t *testing.T) {
 	names := strings.Fields(os.Getenv("APISERVERS"))
 	if len(names) == 0 {
-		t.Fatal("APISERVERS names no version: run make k8s-apiserver")
+		t.Fatal("APISERVERS names no version: run make long AREA=kubernetes-apiserver")
 	}
 	for _, name := range names {
 		t.Run(name, func(t *testing.T) { newSet(t, programsOf(name)).all() })

@@ -48,7 +48,7 @@ func (r *release) useHelm(t *testing.T, major int) {
 		return
 	}
 	if os.Getenv("HELM4") == "" {
-		cluster.Missing(t, "this test needs the path of Helm 4 in HELM4: run `make k8s-cluster`")
+		cluster.Missing(t, "this test needs the path of Helm 4 in HELM4: run `make long AREA=kubernetes-helm`")
 	}
 	must(t, os.Symlink(os.Getenv("HELM4"), filepath.Join(r.dir, "bin/helm")))
 	write(t, r.dir, "plugins/kustomize/plugin.yaml", `{apiVersion: v1, type: postrenderer/v1, name: kustomize,

@@ -35,7 +35,7 @@ func must(t *testing.T, err error) {
 func boot(t *testing.T) *plane {
 	programs := os.Getenv("THESEUS_KUBERNETES")
 	if programs == "" {
-		t.Skip("needs a real kube-apiserver: run `make k8s-cluster`")
+		t.Skip("needs a real kube-apiserver: run `make long AREA=kubernetes-kubeadm`")
 	}
 	bin := filepath.Join(programs, k8scluster.Version, "bin")
 	store := cluster.New(t, cluster.Options{Binary: cluster.Theseus(t)})

@@ -77,7 +77,7 @@ func TestSameOutput(t *testing.T) {
 		t.Fatal(err)
 	}
 	minors := []string{"3.3"}
-	if tier.Runs(tier.Weekly) {
+	if tier.Runs(tier.Long) {
 		minors = append(minors, "3.4", "3.5")
 	}
 	for _, minor := range minors {

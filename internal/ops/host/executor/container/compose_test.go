@@ -85,7 +85,7 @@ services:
 		if !strings.Contains(err.Error(), errKilled.Error()) {
 			t.Fatal(err)
 		}
-		if tier.Runs(tier.Release) || changes == 2 {
+		if tier.Runs(tier.Long) || changes == 2 {
 			must(t, x.Swap(ctx, executor.Program{Image: a}))
 			must(t, x.Start(ctx))
 			expect(a)

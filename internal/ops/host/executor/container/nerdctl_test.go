@@ -28,7 +28,7 @@ import (
 	"theseus/test/harness/hosttest"
 )
 
-// realNerdctl names the nerdctl to try with, which no package of Debian has: `make nerdctl` builds
+// realNerdctl names the nerdctl to try with, which no package of Debian has: `make long AREA=other-programs` builds
 // one and sets it. Without it a recorded conversation answers.
 const realNerdctl = "HOST_TEST_NERDCTL"
 
@@ -156,7 +156,7 @@ func newContainerd(t *testing.T) *containerd {
 	t.Helper()
 	nerdctl := os.Getenv(realNerdctl)
 	if nerdctl == "" {
-		t.Skip("no nerdctl to try: make nerdctl builds one")
+		t.Skip("no nerdctl to try: make long AREA=other-programs builds one")
 	}
 	dir, err := os.MkdirTemp("", "nerd") // a socket's path is short
 	must(t, err)

@@ -48,7 +48,7 @@ func TestWithSettings(t *testing.T) {
 }
 
 func TestStaticPodEdit(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	dir := t.TempDir()
 	text := strings.NewReplacer("CLIENT", hosttest.FreeURL(t), "PEER", hosttest.FreeURL(t),
 		"DATA", filepath.Join(dir, "data")).Replace(podText)

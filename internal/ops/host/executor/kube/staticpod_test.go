@@ -239,7 +239,7 @@ spec:
 func TestStaticPod(t *testing.T) {
 	t.Run("here", func(t *testing.T) { tryStaticPod(t, executor.Spec{}) })
 	t.Run("ssh", func(t *testing.T) {
-		tier.Need(t, tier.Release)
+		tier.Need(t, tier.Long)
 		s := sshd.Start(t)
 		tryStaticPod(t, executor.Spec{SSH: s.Target, SSHKey: filepath.Join(s.Dir, "id")})
 	})

@@ -16,7 +16,7 @@ import (
 
 // The launcher removes the container at each restart, and gives the next one another name.
 func TestContainer(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	e := hosttest.NewEngine(t)
 	etcd := e.Image("etcd", cluster.Peer(t, "3.7", "etcd"), "/usr/local/bin/etcd", `ENTRYPOINT ["/usr/local/bin/etcd"]`)
 	dir := t.TempDir()

@@ -73,7 +73,7 @@ func TestSupervisord(t *testing.T) {
 	for _, way := range []string{"command", "script"} {
 		t.Run(way, func(t *testing.T) {
 			if way == "command" {
-				tier.Need(t, tier.Release)
+				tier.Need(t, tier.Long)
 			}
 			dir := t.TempDir()
 			client := hosttest.FreeURL(t)

@@ -28,7 +28,7 @@ func urlFlags(t *testing.T) string {
 }
 
 func TestServiceDirEdit(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	for kind, by := range map[string]struct {
 		supervisor string
 		end        syscall.Signal
@@ -61,7 +61,7 @@ func TestServiceDirEdit(t *testing.T) {
 }
 
 func TestOpenRCEdit(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	dir, etcd := t.TempDir(), executor.Program{Binary: cluster.Peer(t, "3.5", "etcd")}
 	const conf = "# ours\nexport ETCD_MAX_WALS=\"7\"\n"
 	script := fmt.Sprintf("#!/sbin/openrc-run\nsupervisor=supervise-daemon\ncommand=%s\ncommand_args=%q\ndirectory=%s\n",

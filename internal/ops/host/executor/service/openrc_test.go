@@ -16,7 +16,7 @@ import (
 
 // TestOpenRC moves a real member to ours and back, under both ways in which OpenRC runs one.
 func TestOpenRC(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	dir := t.TempDir()
 	etcd, ours := executor.Program{Binary: cluster.Peer(t, "3.7", "etcd")}, executor.Program{Binary: cluster.Theseus(t).Path}
 	client, peer := hosttest.FreeURL(t), hosttest.FreeURL(t)

@@ -93,7 +93,7 @@ func TestSettleServiceDir(t *testing.T) {
 }
 
 func TestSettleOpenRC(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	sleeper := hosttest.Sleeper(t)
 	for name, how := range map[string]string{
 		"supervised": "supervisor=supervise-daemon",

@@ -60,7 +60,7 @@ func TestSystemdTakesAnyValue(t *testing.T) {
 		{Flag: "peer-cert-allowed-cn", Value: hosttest.AwkwardValue},
 	}
 	for i, unit := range savedUnits() {
-		if i%5 != 1 && !tier.Runs(tier.Release) {
+		if i%5 != 1 && !tier.Runs(tier.Long) {
 			continue
 		}
 		for file, text := range unit.byPath() {

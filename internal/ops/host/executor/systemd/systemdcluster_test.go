@@ -29,7 +29,7 @@ RestartSec=1s
 // TestSystemdCluster runs `theseus cluster` on units of a real systemd: two of etcd, and one that
 // an upgrade has swapped to Theseus.
 func TestSystemdCluster(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	const ours = "/opt/theseus/theseus"
 	dir := t.TempDir()
 	m := bootMachine(t, dir, "--cap-add=SYS_PTRACE") // to inspect another user's process

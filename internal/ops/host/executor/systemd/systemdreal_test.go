@@ -40,7 +40,7 @@ type machine struct {
 // flags are further ones of docker run.
 func bootMachine(t *testing.T, dir string, flags ...string) *machine {
 	t.Helper()
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Long)
 	image := hosts.Debian12.Image(t)
 	m := &machine{name: fmt.Sprintf("theseus-test-systemd-%d", os.Getpid()), key: filepath.Join(dir, "id")}
 	public, home := sshd.NewKey(t, m.key), filepath.Join(dir, "home")

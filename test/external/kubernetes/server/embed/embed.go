@@ -99,7 +99,7 @@ type Server struct {
 func StartEtcd(c *Config) (*Etcd, error) {
 	binary := os.Getenv("THESEUS")
 	if binary == "" {
-		return nil, errors.New("THESEUS does not name the server's binary: run make k8s-suite")
+		return nil, errors.New("THESEUS does not name the server's binary: run make long AREA=kubernetes-storage")
 	}
 	if c.ZapLoggerBuilder != nil {
 		if err := c.ZapLoggerBuilder(c); err != nil {

@@ -35,9 +35,3 @@ func TestExit(t *testing.T) {
 	t.Log("last words")
 	os.Exit(3)
 }
-
-func TestBadFirstTime(t *testing.T) {
-	if os.Mkdir(os.Getenv("MARKER"), 0o700) == nil {
-		t.Error("this is the first run")
-	}
-}

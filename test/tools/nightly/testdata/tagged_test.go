@@ -1,3 +1,0 @@
-//go:build rare
-
-package testdata
