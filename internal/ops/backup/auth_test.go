@@ -27,7 +27,7 @@ import (
 	"theseus/internal/statemachine/authstate"
 	"theseus/internal/storage/backend"
 	"theseus/test/harness/cluster"
-	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 var cheapPasswords = []string{"--bcrypt-cost", "4"}
@@ -128,7 +128,7 @@ func restoredAuth(t *testing.T, o backup.RewindOptions) string {
 // TestAuthChanges changes users and roles under a real backup process with an encrypted archive:
 // while it runs, after its member has died, and while it is down.
 func TestAuthChanges(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 3, Args: cheapPasswords})
 	cli, ctx, ok := c.Client(2), t.Context(), okay(t)
@@ -247,6 +247,7 @@ func servesAlice(t *testing.T, flags []string, b cluster.Binary) {
 // TestAuthChangesBesideEtcd takes the users from snapshots of etcd, and from the Theseus member of a
 // mixed cluster. Members before 3.5 must not be asked: the request would crash some of them.
 func TestAuthChangesBesideEtcd(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for name, k := range map[string]struct {
 		members []string

@@ -14,6 +14,7 @@ import (
 	"theseus/internal/ops/commands/backupcmd"
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // expect runs a command line, and checks its exit code and a part of its output.
@@ -28,7 +29,7 @@ func expect(t *testing.T, line string, code int, part string) string {
 
 // TestTakeIsCurrent lists a member first that is cut off and behind.
 func TestTakeIsCurrent(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 3, Binary: cluster.Etcd(t, "3.5"), Proxied: true})
 	behind := (c.Leader() + 1) % 3

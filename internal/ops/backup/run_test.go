@@ -32,6 +32,7 @@ import (
 	"theseus/test/harness/archivetest"
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // change makes n transactions, and a few revisions of other kinds, and returns the last.
@@ -114,6 +115,7 @@ func hashAt(t *testing.T, archive string, revision int64) uint32 {
 // TestRunKilled backs up etcd and Theseus by a process that is killed twice while keys are
 // written. Whatever revision is brought back has the hash that the live member tells for it.
 func TestRunKilled(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	ours := cluster.Theseus(t)
 	for _, b := range []cluster.Binary{cluster.Etcd(t, "3.5"), ours} {

@@ -27,7 +27,6 @@ import (
 	"theseus/internal/ops/backup/retention"
 	"theseus/internal/statemachine/lease"
 	"theseus/internal/storage/backend"
-	"theseus/test/harness/short"
 	"theseus/test/harness/tier"
 )
 
@@ -53,7 +52,7 @@ const (
 // writes, the faults and the restored points, but not the order of goroutines or which backups Run verifies.
 // The archive is encrypted in the last quarter.
 func TestYear(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	full := tier.Runs(tier.Long)
 	seeds := uint64(1)
 	if full {

@@ -13,6 +13,7 @@ import (
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/hosttest"
 	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // deb makes a package with a member's program, and returns its file.
@@ -30,7 +31,7 @@ func deb(t *testing.T, dir, version string, program []byte, more ...string) stri
 // TestPackages moves a member to another version of its package, and back, with the real apt
 // and dpkg of a machine of their own.
 func TestPackages(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	dir := t.TempDir()
 	program, err := os.ReadFile(hosttest.Sleeper(t))
 	must(t, err)

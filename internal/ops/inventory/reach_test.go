@@ -22,6 +22,7 @@ import (
 	"theseus/internal/ops/host/hostshell"
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/sshd"
+	"theseus/test/harness/tier"
 )
 
 // versionPage returns a member's /version, or the error.
@@ -108,6 +109,7 @@ func behindSSH(t *testing.T, server *sshd.Server) Member {
 }
 
 func TestSlowLoginPrecedesRequests(t *testing.T) {
+	tier.Need(t, tier.Long)
 	server := sshd.Start(t)
 	// ssh reads its configuration twice, so the login takes 8 s.
 	if err := os.WriteFile(server.Dir+"/home/.ssh/config", []byte("Match exec \"sleep 4\"\n"), 0o600); err != nil {

@@ -23,6 +23,7 @@ import (
 	"theseus/internal/ops/review/input"
 	"theseus/internal/ops/review/model"
 	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // rewriting says that the golden files are to be written anew, by datadriven's flag.
@@ -184,7 +185,7 @@ func TestOrder(t *testing.T) {
 // TestRefused holds the review to config, by which members of ours start: what it refuses is
 // found, as a flag, as a variable and in the configuration file.
 func TestRefused(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	var names []string
 	for name, f := range setting.History() {
 		if f.Kind != "group" && name != "config-file" && name != "version" {

@@ -17,6 +17,7 @@ import (
 	"theseus/internal/storage/vfs"
 	"theseus/internal/storage/vfs/vfstest"
 	quick "theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // contest is one lock or election on a member whose log can be frozen.
@@ -109,6 +110,7 @@ func (x *contest) written(t *testing.T, lease, times int64) {
 }
 
 func TestFailedCallIsAppliedLater(t *testing.T) {
+	tier.Need(t, tier.Long)
 	quick.SkipSlow(t)
 	eachContest(t, func(t *testing.T, x *contest) {
 		lease, before := x.lease(), x.srv.Revision()

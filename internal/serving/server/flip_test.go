@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"theseus/internal/storage/backend"
-	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // TestFlipIsFenced: a flipped bit among the values is found when the file is opened. The
@@ -68,7 +68,7 @@ func TestFlipAloneIsRefused(t *testing.T) {
 // database, checksums, log and snapshots by their size: what is found is refused or
 // told and mended, and whatever starts answers with every value that was acknowledged.
 func TestFlipAnywhere(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	const flips = 100
 	c := newCluster(t, 1, func(_ int, o *Options) { o.SnapshotCount, o.CatchUpEntries = 60, 10 })
 	m := c.members[0]

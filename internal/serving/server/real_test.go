@@ -16,6 +16,7 @@ import (
 
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // realEtcd is a real etcd of some minor version that a test starts on its directory.
@@ -147,6 +148,7 @@ func (m *testMember) facts() lasting {
 // TestRealDirectories opens what real etcd wrote, serves and writes, and lets the real
 // one open it again.
 func TestRealDirectories(t *testing.T) {
+	tier.Need(t, tier.Long)
 	for _, minor := range []string{"3.4", "3.5", "3.6", "3.7"} {
 		t.Run(minor, func(t *testing.T) {
 			t.Parallel()

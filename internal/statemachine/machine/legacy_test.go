@@ -25,6 +25,7 @@ import (
 	"theseus/internal/storage/vfs"
 	"theseus/internal/storage/wal"
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // v2Request sends one random request of the v2 API.
@@ -203,6 +204,7 @@ func values(prefix string, n node, out map[string]string) map[string]string {
 // compares with each snapshot that it made on the way, v2 keys and their indexes too;
 // then opens its database as it lies, with its newest snapshot.
 func TestOldDirectories(t *testing.T) {
+	tier.Need(t, tier.Long)
 	for _, minor := range []string{"3.3", "3.4", "3.5"} {
 		t.Run(minor, func(t *testing.T) {
 			t.Parallel()

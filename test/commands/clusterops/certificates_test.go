@@ -166,6 +166,7 @@ func TestRenewCertificates(t *testing.T) {
 }
 
 func TestRenewCertificatesKilled(t *testing.T) {
+	tier.Need(t, tier.Long)
 	eachProgram(t, func(t *testing.T, b cluster.Binary) {
 		renewUnderLoad(t, b, func(c *Cluster, args ...string) { c.RunKilled(args...) })
 	})
@@ -204,6 +205,7 @@ func renewUnderLoad(t *testing.T, b cluster.Binary, run func(*Cluster, ...string
 }
 
 func TestRenewExpiredCertificates(t *testing.T) {
+	tier.Need(t, tier.Long)
 	eachProgram(t, func(t *testing.T, b cluster.Binary) {
 		c := New(t, Options{Binary: b, TLS: true, Auth: true})
 		load := c.Load()
@@ -225,6 +227,7 @@ func TestRenewExpiredCertificates(t *testing.T) {
 }
 
 func TestRotatePeerCA(t *testing.T) {
+	tier.Need(t, tier.Long)
 	eachProgram(t, func(t *testing.T, b cluster.Binary) {
 		c := New(t, Options{Binary: b, TLS: true})
 		files := c.withPeerCA()["m1"]
@@ -257,6 +260,7 @@ func TestRotatePeerCA(t *testing.T) {
 
 // The cluster has one CA for peers and clients, as with kubeadm.
 func TestRotateClientCA(t *testing.T) {
+	tier.Need(t, tier.Long)
 	eachProgram(t, func(t *testing.T, b cluster.Binary) {
 		c := New(t, Options{Binary: b, TLS: true, Auth: true})
 		c.CA.Issue("app", "root", 4)
@@ -309,6 +313,7 @@ func (c *Cluster) restartWithExpiredCA() {
 }
 
 func TestRenewExpiredCA(t *testing.T) {
+	tier.Need(t, tier.Long)
 	eachProgram(t, func(t *testing.T, b cluster.Binary) {
 		c := New(t, Options{Binary: b, TLS: true})
 		load := c.Load()
@@ -321,6 +326,7 @@ func TestRenewExpiredCA(t *testing.T) {
 }
 
 func TestRotateExpiredCA(t *testing.T) {
+	tier.Need(t, tier.Long)
 	eachProgram(t, func(t *testing.T, b cluster.Binary) {
 		c := New(t, Options{Binary: b, TLS: true})
 		load := c.Load()

@@ -70,6 +70,7 @@ func TestSharedWAL(t *testing.T) {
 
 // TestLastEtcdMember replaces and then removes the member that keeps the cluster version at 3.5.
 func TestLastEtcdMember(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := New(t, Options{Size: 2, Binary: cluster.Etcd(t, "3.5")})
 	m1 := c.Member("m1")
@@ -94,6 +95,7 @@ func TestLastEtcdMember(t *testing.T) {
 
 // TestLearnerWithOtherData has keys that `etcdctl migrate` wrote to the database, and not to the log.
 func TestLearnerWithOtherData(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	etcd := cluster.Etcd(t, "3.4")
 	c := New(t, Options{Size: 1, Binary: etcd, Args: []string{"--enable-v2"}})
@@ -162,6 +164,7 @@ func TestLastEtcdMemberCorrupt(t *testing.T) {
 
 // TestPeerTLS turns peer TLS on in the definitions of running members, and then follows the advice.
 func TestPeerTLS(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := New(t, Options{})
 	ca := cluster.NewAuthority(t)
@@ -196,6 +199,7 @@ func TestPeerTLS(t *testing.T) {
 
 // TestStoppedMemberComesBack ends runs in different ways after they have stopped a member.
 func TestStoppedMemberComesBack(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := New(t, Options{})
 	m2 := c.Member("m2")
@@ -259,6 +263,7 @@ func TestPlanOutOfDate(t *testing.T) {
 
 // TestAddComparesPages has more keys than one page, and a learner that needs a token.
 func TestAddComparesPages(t *testing.T) {
+	tier.Need(t, tier.Long)
 	forEach(t, []setup{
 		{name: "theseus with a login", Options: Options{Auth: true}, tier: tier.Long},
 		{name: "etcd 3.4 with a login", etcd: "3.4", Options: Options{Auth: true}, tier: tier.Long},

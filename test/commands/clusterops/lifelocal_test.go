@@ -14,9 +14,11 @@ import (
 	"theseus/internal/ops/host/pki"
 	"theseus/internal/storage/vfs"
 	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 func TestApplicationOutlastsARotation(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := Blank(t)
 	store := pki.Store{FS: vfs.OS, Dir: filepath.Join(c.Dir, "pki-test")}
@@ -58,6 +60,7 @@ func TestApplicationOutlastsARotation(t *testing.T) {
 }
 
 func TestOneCAKeepsApplicationsOffThePeerPort(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c, own := Blank(t), pki.Store{FS: vfs.OS, Dir: t.TempDir(), Cluster: "own"}
 	ca, err := own.CA(pki.Client)
@@ -75,6 +78,7 @@ func TestOneCAKeepsApplicationsOffThePeerPort(t *testing.T) {
 }
 
 func TestWrongFilesAreRefused(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := Blank(t)
 	c.MustRun("create", "test", "--local=1", "--port", freePorts(t, 4), "--yes")
@@ -90,6 +94,7 @@ func TestWrongFilesAreRefused(t *testing.T) {
 
 // TestInitAfterExpiry follows docs/operate/lost-access.md with nothing but the member's process.
 func TestInitAfterExpiry(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	old := Blank(t)
 	old.MustRun("create", "test", "--local=1", "--port", freePorts(t, 7), "--yes")

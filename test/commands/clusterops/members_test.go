@@ -57,6 +57,7 @@ func keptAside(t *testing.T, m *Member, want int) {
 
 // TestEveryCommandKilled runs each command under load, and kills it at every step.
 func TestEveryCommandKilled(t *testing.T) {
+	tier.Need(t, tier.Long)
 	secure := Options{TLS: true, Auth: true}
 	forEach(t, []setup{
 		{name: "docker", Options: Options{Docker: true}, tier: tier.Long},
@@ -303,6 +304,7 @@ func TestStaleResume(t *testing.T) {
 }
 
 func TestAnotherCluster(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c, other := New(t, Options{Size: 1}), New(t, Options{Size: 1})
 	stranger := *other.Members[0]
@@ -317,6 +319,7 @@ func TestAnotherCluster(t *testing.T) {
 
 // TestRestartStopsAtFailure restarts with a flag that the first member rejects.
 func TestRestartStopsAtFailure(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := New(t, Options{})
 	leader := c.Leader()
@@ -417,6 +420,7 @@ func TestBeforeLearners(t *testing.T) {
 
 // TestLoginRejected checks that no member is stopped for a change that the login may not make.
 func TestLoginRejected(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := New(t, Options{Auth: true})
 	client := c.Client()

@@ -62,6 +62,7 @@ func TestLeaderPriority(t *testing.T) {
 
 // TestLeaderPriorityBesideEtcd has a member with priority 0 give the leadership to etcd, which ignores the reports.
 func TestLeaderPriorityBesideEtcd(t *testing.T) {
+	tier.Need(t, tier.Long)
 	setups := []setup{{name: "3.4", etcd: "3.4", tier: tier.Long}, {name: "3.7", etcd: "3.7", tier: tier.Long}}
 	forEach(t, setups, func(t *testing.T, o Options) {
 		o.Size = 2

@@ -14,6 +14,7 @@ import (
 
 // TestRestartUnderAlarms restarts real members, all of which fail their health checks under an alarm.
 func TestRestartUnderAlarms(t *testing.T) {
+	tier.Need(t, tier.Long)
 	forEach(t, []setup{{name: "theseus"}, {name: "etcd 3.5", etcd: "3.5"}}, func(t *testing.T, o Options) {
 		c := New(t, o)
 		ids := map[string]uint64{}
@@ -44,6 +45,7 @@ func TestRestartUnderAlarms(t *testing.T) {
 
 // TestRestartWithLearner has a learner that rejects the login, or the read of the health check.
 func TestRestartWithLearner(t *testing.T) {
+	tier.Need(t, tier.Long)
 	forEach(t, []setup{
 		{name: "theseus", tier: tier.Long},
 		{name: "theseus with a login", Options: Options{Auth: true}},

@@ -49,6 +49,7 @@ func TestReplaceOnlyCopy(t *testing.T) {
 // TestReplaceUncompared replaces an etcd member with an inventory that reaches no other member's files. The member
 // must then be unable to start an empty cluster.
 func TestReplaceUncompared(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := New(t, Options{Binary: cluster.Etcd(t, "3.5")})
 	m1 := c.Members[0]

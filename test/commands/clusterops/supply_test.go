@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 // editInventory replaces a text everywhere in the inventory.
@@ -26,6 +27,7 @@ func stopListed(c *Cluster, name string) {
 }
 
 func TestReplaceInstallsLostCertificates(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := Blank(t)
 	c.MustRun("create", "test", "--local=3", "--port", freePorts(t, 8), "--yes")
@@ -42,6 +44,7 @@ func TestReplaceInstallsLostCertificates(t *testing.T) {
 }
 
 func TestRecoverIssuesCertificatesForNewAddresses(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := Blank(t)
 	c.MustRun("create", "test", "--local=2", "--port", freePorts(t, 9), "--yes")

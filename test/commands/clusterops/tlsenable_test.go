@@ -144,6 +144,7 @@ func (c *Cluster) hasKeys(keys []string) {
 
 // TestEnableTLS converts a cluster under load, and then closes its plain port.
 func TestEnableTLS(t *testing.T) {
+	tier.Need(t, tier.Long)
 	forEach(t, []setup{
 		{name: "one theseus", Options: Options{Size: 1}},
 		{name: "etcd 3.5", etcd: "3.5", tier: tier.Long},

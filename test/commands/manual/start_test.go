@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // pageTimeout ends a page whose cluster never becomes healthy.
@@ -24,6 +25,7 @@ func TestOneMember(t *testing.T) {
 }
 
 func TestThreeMembers(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	runPage(t, "three-members.md", "", cluster.Theseus(t).Path)
 }
@@ -37,6 +39,7 @@ const localReleases = `theseus() {
 
 // TestUpgrade takes a real etcd 3.5 to 3.7, back again, and then to Theseus.
 func TestUpgrade(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	setup := fmt.Sprintf(localReleases, cluster.EtcdArchives(t, "3.6", "3.7"))
 	runPage(t, "upgrade.md", setup, cluster.Theseus(t).Path, cluster.Peer(t, "3.5", "etcd"), cluster.Peer(t, "3.5", "etcdctl"))

@@ -12,6 +12,7 @@ import (
 
 	"theseus/internal/ops/client/v2client"
 	"theseus/test/commands/clusterops"
+	"theseus/test/harness/tier"
 )
 
 // zeroAt clears a block of the database at an offset from each occurrence of a text.
@@ -27,6 +28,7 @@ func zeroAt(t *testing.T, m *clusterops.Member, text string, offset, size int) {
 }
 
 func TestRecoverTakesTheBetterCopyOfAValue(t *testing.T) {
+	tier.Need(t, tier.Long)
 	c := setup{full: true, etcd: "3.5"}.start(t, clusterops.Options{Size: 3})
 	value, zeros := "<value>"+strings.Repeat("v", 3000), "<zeros>"+strings.Repeat("\x00", 9000)
 	put(t, c.Client(), "key", value)
@@ -58,6 +60,7 @@ func TestRecoverTakesTheBetterCopyOfAValue(t *testing.T) {
 }
 
 func TestRestoreKeepsAuthenticationUnlessAsked(t *testing.T) {
+	tier.Need(t, tier.Long)
 	c := setup{etcd: "3.5"}.start(t, clusterops.Options{Size: 1})
 	m, client, ctx := c.Members[0], c.Client(), t.Context()
 	saveSnapshot(t, c, "open.zip")
@@ -75,6 +78,7 @@ func TestRestoreKeepsAuthenticationUnlessAsked(t *testing.T) {
 }
 
 func TestRestoreKeepsV2KeysUnlessAsked(t *testing.T) {
+	tier.Need(t, tier.Long)
 	c := setup{full: true, etcd: "3.5"}.start(t, clusterops.Options{Size: 1, Args: []string{"--enable-v2"}})
 	saveSnapshot(t, c, "v3.zip")
 	restore := []string{"restore", "--snapshot", "v3.zip"}

@@ -18,6 +18,7 @@ import (
 	"theseus/internal/ops/backup"
 	"theseus/test/commands/clusterops"
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 func putKeys(t *testing.T, c *clusterops.Cluster, prefix string, n int) (revision int64) {
@@ -39,6 +40,7 @@ func logHas(m *clusterops.Member, text string) func(context.Context) error {
 
 // The member refuses to start, and the command that it names brings back every key.
 func TestRecoverTheOnlyMember(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, s := range []setup{{full: true}, {full: true, killed: true}, {full: true, etcd: "3.5"}, {full: true, etcd: "3.7"}} {
 		for _, damage := range []string{"old database", "bad byte in the log", "no log"} {
@@ -85,6 +87,7 @@ func TestRecoverTheOnlyMember(t *testing.T) {
 // The only intact member lags, and the writes that it lacks are in the log of a member whose database is destroyed.
 // That log no longer reaches back to the start of the cluster.
 func TestRecoverContinuesTheSurvivorWithADamagedMembersLog(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, s := range []setup{{etcd: "3.5"}, {full: true}, {full: true, etcd: "3.4"}} {
 		t.Run(s.String(), func(t *testing.T) {
@@ -120,6 +123,7 @@ func TestRecoverContinuesTheSurvivorWithADamagedMembersLog(t *testing.T) {
 // The survivor is a former leader with entries that were never committed. The damaged member has others in their
 // place, so its log must not continue the survivor's data. A database of etcd 3.4 has no term that would show that.
 func TestRecoverJoinsNoLogsThatHaveDiverged(t *testing.T) {
+	tier.Need(t, tier.Long)
 	c := setup{full: true, etcd: "3.4"}.start(t, clusterops.Options{Size: 3})
 	c.Members[0].Kill()
 	c.Members[1].Kill()
@@ -159,6 +163,7 @@ func TestRecoverJoinsNoLogsThatHaveDiverged(t *testing.T) {
 
 // No exact state is left, and the refusal names the command that brings back the other keys.
 func TestRecoverWithBestEffort(t *testing.T) {
+	tier.Need(t, tier.Long)
 	c := setup{full: true, etcd: "3.5"}.start(t, clusterops.Options{Size: 1})
 	m := c.Members[0]
 	putKeys(t, c, "a", 200)
@@ -191,6 +196,7 @@ func TestRecoverWithBestEffort(t *testing.T) {
 }
 
 func TestRecoverWhenEveryCopyIsDamaged(t *testing.T) {
+	tier.Need(t, tier.Long)
 	c := setup{full: true}.start(t, clusterops.Options{})
 	seen := putKeys(t, c, "a", 30)
 	c.Healthy(all...)
@@ -215,6 +221,7 @@ func TestRecoverWhenEveryCopyIsDamaged(t *testing.T) {
 
 // One member has lost its database, and the others one page each. No log reaches back to those keys.
 func TestRecoverCombinesDamagedMembers(t *testing.T) {
+	tier.Need(t, tier.Long)
 	c := setup{full: true, etcd: "3.5"}.start(t, clusterops.Options{Size: 3})
 	putKeys(t, c, "a", 200)
 	for _, m := range c.Members {
@@ -247,6 +254,7 @@ func TestRecoverCombinesDamagedMembers(t *testing.T) {
 
 // The database and the beginning of the log are gone.
 func TestSalvageWithTheArchive(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, s := range []setup{{full: true}, {full: true, etcd: "3.5"}} {
 		t.Run(s.String(), func(t *testing.T) {
@@ -286,6 +294,7 @@ func TestSalvageWithTheArchive(t *testing.T) {
 
 // v2 data is only in the Raft snapshots and the log.
 func TestSalvageKeepsV2Data(t *testing.T) {
+	tier.Need(t, tier.Long)
 	c := setup{full: true, etcd: "3.5"}.start(t, clusterops.Options{Size: 1, Args: []string{"--enable-v2", "--snapshot-count", "10"}})
 	m := c.Members[0]
 	v2 := func(method, path string) string {

@@ -86,6 +86,7 @@ func (f *forked) logs(m *cluster.Member, text string) {
 }
 
 func TestRestoreOneMemberAtATime(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for name, c := range map[string]struct{ old, etcdutl string }{
 		"Theseus": {}, "beside etcd": {old: "3.5"}, "by etcdutl": {etcdutl: "3.7"},
@@ -160,6 +161,7 @@ func TestEtcdOnARestoredDirectory(t *testing.T) {
 
 // TestRestoreByEtcdKeepsThePinnedVersion starts one member late, which would otherwise give cluster version 3.0.
 func TestRestoreByEtcdKeepsThePinnedVersion(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 3, Binary: cluster.Etcd(t, "3.4")})
 	pin := &pb.LeaseGrantRequest{ID: version.HoldLease, TTL: version.HoldTTL(time.Now(), 0)}

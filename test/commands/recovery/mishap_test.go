@@ -37,6 +37,7 @@ func startIDs(c *clusterops.Cluster) (ids []string) {
 
 // The commands reach every host, but no client port.
 func TestHealthyClusterThatCannotBeAsked(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{TLS: true, Auth: true, Inventory: withArchive})
 	takeBackup(t, c)
@@ -85,6 +86,7 @@ func restoreHosts(c *clusterops.Cluster, lost []*clusterops.Member) {
 }
 
 func TestGoneMembersComeBack(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, step := range []string{"stop", "m1-activate"} {
 		t.Run(step, func(t *testing.T) {
@@ -128,6 +130,7 @@ func TestGoneMembersComeBack(t *testing.T) {
 
 // The second operator has built new data when the first one recovers the cluster.
 func TestSecondOperatorFindsARecoveredCluster(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{})
 	c.Member("m2").Wipe()
@@ -148,6 +151,7 @@ func TestSecondOperatorFindsARecoveredCluster(t *testing.T) {
 
 // The members that were started empty have a longer log than the survivor, and the same terms or later ones.
 func TestEmptyMembersOvertakeTheSurvivor(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for name, args := range map[string][]string{"logs overlap": nil, "after a snapshot": {"--snapshot-count", "10"}} {
 		t.Run(name, func(t *testing.T) {
@@ -182,6 +186,7 @@ func TestEmptyMembersOvertakeTheSurvivor(t *testing.T) {
 
 // m1 has lost its disk, and its --initial-cluster names only itself.
 func TestRestoreAsksEveryMember(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{Binary: cluster.Etcd(t, "3.5"), Inventory: withArchive})
 	takeBackup(t, c)
@@ -199,6 +204,7 @@ func TestRestoreAsksEveryMember(t *testing.T) {
 
 // m2 has been set up again with a program that is too old, or that does not say what it is.
 func TestRecoverChecksThePrograms(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{Size: 2})
 	m2, before := c.Member("m2"), c.Member("m1").State().ID
@@ -218,6 +224,7 @@ func TestRecoverChecksThePrograms(t *testing.T) {
 
 // The survivor's WAL is on another file system, so it is copied when its data is moved aside.
 func TestRecoverCountsASeparateWAL(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{Size: 2})
 	put(t, c.Client(), "key", "value")
@@ -240,6 +247,7 @@ func TestRecoverCountsASeparateWAL(t *testing.T) {
 
 // abandon puts back the data of a restore that was killed between two swaps.
 func TestAbandonBringsTheOldClusterBack(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{Inventory: withArchive})
 	takeBackup(t, c)

@@ -8,9 +8,11 @@ import (
 
 	"theseus/internal/ops/backup"
 	"theseus/test/commands/clusterops"
+	"theseus/test/harness/tier"
 )
 
 func TestRestoreRefusesAnArchiveWithoutItsEnd(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{Size: 1, Inventory: withArchive})
 	await := runBackup(t, c)

@@ -195,6 +195,7 @@ func TestRecover(t *testing.T) {
 }
 
 func TestRecoverRefuses(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{})
 	first := put(t, c.Client(), "key", "old")
@@ -231,6 +232,7 @@ func TestRecoverRefuses(t *testing.T) {
 
 // Two old members would be a quorum of the old cluster.
 func TestOldMembersStayOut(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, s := range []setup{{}, {etcd: "3.4"}, {etcd: "3.7", full: true}} {
 		t.Run(s.String(), func(t *testing.T) {
@@ -278,6 +280,7 @@ func TestOldMembersStayOut(t *testing.T) {
 
 // A pinned cluster of etcd 3.5 and Theseus, with an alarm and v2 data, moves to new addresses with all its data.
 func TestRecoverMixedClusterAtNewAddresses(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{Binary: cluster.Etcd(t, "3.5"), Args: []string{"--enable-v2"}})
 	client, ctx := c.Client(), t.Context()
@@ -358,6 +361,7 @@ func TestResumeKeepsLaterWrites(t *testing.T) {
 
 // Members that lose their disks and are restarted found the cluster again, under the same IDs.
 func TestRecoverBesideMembersThatStartedEmpty(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{Binary: cluster.Etcd(t, "3.5")})
 	client, seen := c.Client(), int64(0)
@@ -387,6 +391,7 @@ func TestRecoverBesideMembersThatStartedEmpty(t *testing.T) {
 }
 
 func TestRecoverRefusesAMemberThatItCannotStop(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{Size: 1})
 	m1 := c.Member("m1")

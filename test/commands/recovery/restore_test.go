@@ -126,6 +126,7 @@ func TestRestore(t *testing.T) {
 }
 
 func TestArchiveIsNewerThanTheSurvivor(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{Inventory: withArchive})
 	await := runBackup(t, c)
@@ -144,6 +145,7 @@ func TestArchiveIsNewerThanTheSurvivor(t *testing.T) {
 }
 
 func TestRestoreEncryptedArchiveAfterLosingAllDisks(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{Inventory: withArchive})
 	identity, err := age.GenerateHybridIdentity()
@@ -169,6 +171,7 @@ func TestRestoreEncryptedArchiveAfterLosingAllDisks(t *testing.T) {
 }
 
 func TestInterruptedRestoreKeepsLaterWrites(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{Inventory: withArchive})
 	takeBackup(t, c)
@@ -203,6 +206,7 @@ func TestRestoreKeepsALaterUser(t *testing.T) {
 }
 
 func TestRestoreWithAnOlderPasswordKeepsThePin(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{Size: 1, TLS: true, Auth: true, Inventory: withArchive})
 	client, ctx := c.Client(), t.Context()

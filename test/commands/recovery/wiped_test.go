@@ -71,6 +71,7 @@ func TestWipingScript(t *testing.T) {
 }
 
 func TestUndoRestore(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{Size: 1, Inventory: withArchive})
 	client := c.Client()

@@ -59,6 +59,7 @@ func (l *live) felt(mayFail int) {
 // TestApply_held: all members run Theseus, and the real etcd takes one of them back as it
 // is. The version rises when the operator says so.
 func TestApply_held(t *testing.T) {
+	tier.Need(t, tier.Long)
 	from := "3.4"
 	if tier.Runs(tier.Long) {
 		from = "3.5"

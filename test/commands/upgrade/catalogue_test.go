@@ -10,10 +10,12 @@ import (
 	"testing"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // TestCatalogue asks one cluster of etcd 3.4 everything that needs no restart.
 func TestCatalogue(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	etcd := cluster.Etcd(t, "3.4")
 	l := start(t, etcd, etcd, nil)

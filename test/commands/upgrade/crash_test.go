@@ -62,6 +62,7 @@ func (l *live) crashing(n int, observe string) string {
 }
 
 func TestLateCrashIsPutBack(t *testing.T) {
+	tier.Need(t, tier.Long)
 	l := start(t, cluster.Etcd(t, "3.6"), cluster.Etcd(t, "3.7"), nil)
 	if out := l.crashing(1, "3m"); !strings.Contains(out, "is watched for 3m0s") {
 		t.Errorf("the watch is not shown:\n%s", out)

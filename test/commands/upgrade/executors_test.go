@@ -137,6 +137,7 @@ func secured(t *testing.T, signed x509.SignatureAlgorithm, env ...string) *live 
 // TestApply_secured does all that the tool does over such connections. After each restart, every client logs in
 // again. That must not wait for a processor, so passwords are cheap to check and the test is not parallel.
 func TestApply_secured(t *testing.T) {
+	tier.Need(t, tier.Long)
 	l := secured(t, 0, "ETCD_BCRYPT_COST=4")
 	x := l.load()
 	l.must("check")

@@ -47,6 +47,7 @@ func forAnotherProcessor(t *testing.T, minor string) string {
 
 // TestFailedUpgrade_oldProgramOnNewerData has one member, for speed.
 func TestFailedUpgrade_oldProgramOnNewerData(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	l := prepare(t, "http")
 	l.process(1, cluster.Etcd(t, "3.6"), "--initial-cluster", "m1=http://"+l.net+".1:2380")

@@ -14,6 +14,7 @@ import (
 
 // TestLogins_namedUntilFinish follows a client without a login, and the tool's own, through a migration.
 func TestLogins_namedUntilFinish(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	l := startWithAuth(t, cluster.Etcd(t, "3.4"), password, "http")
 	l.awaitClusterVersion("3.4")
@@ -41,6 +42,7 @@ func (l *live) listsMembers(member int) bool {
 
 // TestLogins_singleMember has a member that never runs beside etcd, and restarts it under the pin.
 func TestLogins_singleMember(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	l := prepare(t, "http")
 	l.process(1, cluster.Etcd(t, "3.4"), "--bcrypt-cost", "4", "--initial-cluster", "m1=http://"+l.net+".1:2380")

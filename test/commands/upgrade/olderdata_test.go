@@ -25,6 +25,7 @@ func clientsOf(t *testing.T, c *cluster.Cluster) *live {
 
 // TestRebuiltData_everyEtcdServesIt gives three members of each release the data of cluster version 3.7.
 func TestRebuiltData_everyEtcdServesIt(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	source := cluster.New(t, cluster.Options{})
 	before := clientsOf(t, source)

@@ -55,6 +55,7 @@ func (l *live) await(path, text string) {
 
 // TestOldest_onePass upgrades etcd 3.0 and 2.3, rolls a member back, and finishes.
 func TestOldest_onePass(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, release := range []string{"2.3", "3.0"} {
 		t.Run(release, func(t *testing.T) {

@@ -7,9 +7,11 @@ import (
 	"testing"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 func TestOverviewWritesNothingBesideTheData(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	m := cluster.New(t, cluster.Options{Binary: cluster.Etcd(t, "3.5")}).Members[0]
 	cmd := exec.CommandContext(t.Context(), cluster.Theseus(t).Path, "upgrade", "localhost", "--endpoints", m.ClientURL())

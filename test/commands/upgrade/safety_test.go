@@ -51,6 +51,7 @@ func (l *live) restartAll(meanwhile func()) {
 
 // A rollback stops nobody while the old program would reject a flag. It does not need the program's file.
 func TestRollback_oldProgramWouldNotStart(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	old := cluster.Etcd(t, "3.4")
 	program, err := os.ReadFile(old.Path)
@@ -111,6 +112,7 @@ func startWithPeerTLS(t *testing.T, sources ...string) (l *live, issue func(sour
 
 // Theseus members would reject each other. The run finds that out by itself, without the findings of check.
 func TestApply_peersWouldRejectEachOther(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	l, _ := startWithPeerTLS(t)
 	inv, err := inventory.Load(l.file)

@@ -15,6 +15,7 @@ import (
 // TestSamples starts real etcd from each sample that the project ships, with only its addresses,
 // names and paths changed, and upgrades it to Theseus. The long tier adds the rollback.
 func TestSamples(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	samples := map[string]func(l *live, text string){
 		"config/one-member.yaml": func(l *live, text string) {

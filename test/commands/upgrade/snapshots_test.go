@@ -17,11 +17,13 @@ import (
 // TestApply_snapshots counts the snapshots that three large etcd members send: one each for the backup, which also
 // compares them, and one that the first new member is compared with.
 func TestApply_snapshots(t *testing.T) {
+	tier.Need(t, tier.Long)
 	countSnapshots(t, 4, func(l *live) string { return l.must("apply") })
 }
 
 // TestMigrate_snapshots has the same count, because the rehearsal uses the run's backup.
 func TestMigrate_snapshots(t *testing.T) {
+	tier.Need(t, tier.Long)
 	countSnapshots(t, 4, func(l *live) string { return string(runUnbounded(l, migrate)) })
 }
 
@@ -42,6 +44,7 @@ const rightValue, wrongValue = "value-that-is-right", "value-that-is-wrong"
 
 // The plan reads no data. A member that differs is found after it, and before anything is changed.
 func TestLargeMemberThatDiffersBlocksTheRun(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	l := startUnhashable(t, cluster.Etcd(t, "3.6"))
 	bad := l.inv.Members[1]

@@ -43,6 +43,7 @@ func says(t *testing.T, out string, parts ...string) {
 // TestV2_clientsAreNotCutOff: apply refuses every target that would stop serving a v2 client,
 // and keeps the client working through an upgrade to one that does not.
 func TestV2_clientsAreNotCutOff(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	l := start(t, cluster.Etcd(t, "3.3"), cluster.Theseus(t), nil)
 	l.inv.Limits.Stall = "1m" // a busy machine is not the subject

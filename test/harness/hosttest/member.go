@@ -1,11 +1,14 @@
 package hosttest
 
 import (
+	"bytes"
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"sync"
 	"testing"
 	"time"
 
@@ -15,12 +18,21 @@ import (
 	"theseus/test/harness/cluster"
 )
 
-// Sleeper builds a small static program that stands for a member: it tells a version and
+// Sleeper returns a small static program that stands for a member: it tells a version and
 // ends on SIGTERM.
 func Sleeper(t *testing.T) string {
 	t.Helper()
-	dir := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(`package main
+	program, err := buildSleeper()
+	must(t, err)
+	// A shell writes the file: one that this process had open during a fork could not be executed.
+	file := filepath.Join(t.TempDir(), "etcd")
+	write := exec.Command("sh", "-ec", `cat >"$0"; chmod 755 "$0"`, file)
+	write.Stdin = bytes.NewReader(program)
+	must(t, write.Run())
+	return file
+}
+
+const sleeperSource = `package main
 
 import ("fmt"; "os"; "os/signal"; "syscall"; "time")
 
@@ -35,14 +47,24 @@ func main() {
 	<-c
 	fmt.Println("ended")
 }
-`), 0o600))
+`
+
+var buildSleeper = sync.OnceValues(func() ([]byte, error) {
+	dir, err := os.MkdirTemp("", "sleeper")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+	if err := os.WriteFile(filepath.Join(dir, "main.go"), []byte(sleeperSource), 0o600); err != nil {
+		return nil, err
+	}
 	cmd := exec.Command("go", "build", "-o", filepath.Join(dir, "etcd"), filepath.Join(dir, "main.go"))
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GO111MODULE=off")
 	if text, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, text)
+		return nil, fmt.Errorf("build the sleeper: %w\n%s", err, text)
 	}
-	return filepath.Join(dir, "etcd")
-}
+	return os.ReadFile(filepath.Join(dir, "etcd"))
+})
 
 func FreeURL(t *testing.T) string {
 	t.Helper()

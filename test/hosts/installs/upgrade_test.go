@@ -16,6 +16,7 @@ import (
 // TestUpgradeDebian upgrades etcd with one command, and reboots. CI stops there. In the long tier, a
 // colleague who has only SSH then rolls back.
 func TestUpgradeDebian(t *testing.T) {
+	tier.Need(t, tier.Long)
 	s := install(t, debianTuned, 0)
 	first := s.machines[0]
 	s.curl(s.endpoints()[0], "/health") // this leaves a v2 entry in the log
@@ -32,9 +33,6 @@ func TestUpgradeDebian(t *testing.T) {
 	s.expectWords(untouched, programs)
 	s.expectMentions(first.Run("systemctl cat etcd"), "remove this file")
 	s.expectMentions(first.Run("cat /etc/default/etcd"), "InitialCorruptCheck=true", "ETCD_CORRUPT_CHECK_TIME")
-	if !tier.Runs(tier.Long) {
-		return
-	}
 	first.Run("! apt-get -y purge etcd-server && /opt/theseus/*/build-*/etcdutl version")
 
 	// No release follows 3.7, so another build of it stands for the next patch release.

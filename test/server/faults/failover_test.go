@@ -18,6 +18,7 @@ import (
 // TestFailover runs its clusters side by side, because they mostly wait. In each list, the first member
 // is made the leader before each fault.
 func TestFailover(t *testing.T) {
+	tier.Need(t, tier.Long)
 	mixes := []string{"theseus theseus theseus", "theseus theseus 3.5", "theseus 3.7 3.7"}
 	if tier.Runs(tier.Long) {
 		mixes = append(mixes, "theseus 3.5 3.5", "theseus theseus 3.7", "3.5 theseus theseus", "3.7 theseus theseus", "theseus 3.4 3.4",

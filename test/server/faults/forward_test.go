@@ -9,12 +9,14 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // TestForwardedToDeadLeader: a write that a follower has forwarded to a leader that
 // stands still fails soon after another one leads, instead of after the seven seconds
 // that a request may take.
 func TestForwardedToDeadLeader(t *testing.T) {
+	tier.Need(t, tier.Long)
 	c := cluster.New(t, cluster.Options{Size: 3})
 	lead := c.Leader()
 	cli := c.Client((lead + 1) % 3)

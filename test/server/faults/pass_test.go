@@ -20,6 +20,7 @@ import (
 // be lost or reordered, watchers miss nothing, and the cluster ends on the newest
 // version, however old it was.
 func TestOnePass(t *testing.T) {
+	tier.Need(t, tier.Long)
 	for _, minor := range []string{"3.1", "3.2", "3.3", "3.4", "3.5", "3.6", "3.7"} {
 		if !tier.Runs(tier.Long) && minor != "3.1" && minor != "3.4" {
 			continue // etcd from 3.5 on takes 8 s to stop

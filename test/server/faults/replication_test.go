@@ -8,10 +8,12 @@ import (
 	"testing"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // TestLeaderCannotReplicate stalls each connection of the leader at its first large message.
 func TestLeaderCannotReplicate(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Run("it gives way to Theseus", func(t *testing.T) { givesWay(t, cluster.Theseus(t)) })
 	t.Run("it gives way to etcd", func(t *testing.T) { givesWay(t, cluster.Etcd(t, "3.7")) })
 	t.Run("it says why", func(t *testing.T) {

@@ -17,6 +17,7 @@ const slowSync = 2200 * time.Millisecond
 
 // TestSlowDisks: slow syncs make requests late, not failed. The cases mostly sleep, so they all run at once.
 func TestSlowDisks(t *testing.T) {
+	tier.Need(t, tier.Long)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for name, test := range map[string]func(*testing.T){

@@ -29,6 +29,7 @@ const combinations = 6
 func TestMain(m *testing.M) { cluster.RunParallel(m, 2) }
 
 func TestProcedures(t *testing.T) {
+	tier.Need(t, tier.Long)
 	controls := controls(t)
 	for _, p := range load(t) {
 		if !p.sample && !tier.Runs(tier.Long) {

@@ -21,7 +21,7 @@ import (
 
 	"theseus/internal/ops/commands/ctl"
 	"theseus/test/harness/cluster"
-	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // call is a command line that runs in this process.
@@ -218,7 +218,7 @@ func lostPermission(t *testing.T, m *cluster.Member) {
 
 // TestOutage: without a quorum the cause is named, and a keep-alive does not call its lease expired.
 func TestOutage(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 2})
 	m := c.Members[0]

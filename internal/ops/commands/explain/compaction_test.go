@@ -11,12 +11,12 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"theseus/test/harness/cluster"
-	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // TestNamesMissingCompaction fills the quota of a real member with the history of one key.
 func TestNamesMissingCompaction(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	for _, tc := range []struct {
 		name, etcd, retention string
 		clientCompacts        bool

@@ -29,7 +29,7 @@ import (
 // until the first line names it. In the long tier the cluster is each real etcd too, and the
 // disk of a member is slow; without, that is judged by what etcd once showed (TestRecorded).
 func TestNamesTheBottleneck(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	t.Run("theseus", func(t *testing.T) { troubles(t, cluster.Theseus(t)) })
 	if !tier.Runs(tier.Long) {
 		return

@@ -10,7 +10,7 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/run/clusterlock"
 	"theseus/test/harness/cluster"
-	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 func TestMigrateWithAVerb(t *testing.T) {
@@ -32,7 +32,7 @@ func TestMigrateWithAVerb(t *testing.T) {
 }
 
 func TestColleagueRollsBack(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	c := cluster.New(t, cluster.Options{Size: 1, Binary: cluster.Etcd(t, "3.5"), Token: "colleague"})
 	expect := func(dir, line string, code int, text string) {
 		t.Helper()

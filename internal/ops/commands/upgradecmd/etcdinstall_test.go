@@ -17,12 +17,12 @@ import (
 	"theseus/internal/ops/upgrade/plan"
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/hosttest"
-	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // A script starts the site's own file. The member gets a newer etcd, and then the earlier one again.
 func TestStartScriptFollowsEtcd(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	dir := t.TempDir()
 	old := cluster.Etcd(t, "3.5")
 	released := old.Path

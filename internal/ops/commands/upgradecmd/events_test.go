@@ -16,6 +16,7 @@ import (
 	"theseus/internal/ops/upgrade/plan"
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // jsonLine has the keys of all lines of JSON output that the tests read.
@@ -80,7 +81,7 @@ func stopAtEnd(t *testing.T, dir string) {
 }
 
 func TestMigrationAsJSON(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	cluster.New(t, cluster.Options{Size: 1, Binary: cluster.Etcd(t, "3.5"), Token: "asjson"})
 	dir := t.TempDir()
 	const host = " localhost --cluster asjson"
@@ -132,7 +133,7 @@ func TestUpgradeTo_asJSON(t *testing.T) {
 }
 
 func TestApplyByLogin(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	c := cluster.New(t, cluster.Options{
 		Size: 1, Binary: cluster.Etcd(t, "3.5"), Token: "bylogin", Args: []string{"--bcrypt-cost", "4"},
 	})

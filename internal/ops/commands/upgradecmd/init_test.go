@@ -13,7 +13,7 @@ import (
 
 	"theseus/internal/ops/inventory"
 	"theseus/test/harness/cluster"
-	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // TestInit asks a real cluster that wants certificates, on a member's own host, and lets
@@ -72,7 +72,7 @@ func TestInit(t *testing.T) {
 // TestAnotherBuildIsAnUpgrade: two programs of one version are told apart, and the program
 // that runs is the target wherever it lies.
 func TestAnotherBuildIsAnUpgrade(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	c := cluster.New(t, cluster.Options{})
 	dir := t.TempDir()
 	file := filepath.Join(dir, "upgrade.yaml")
@@ -103,6 +103,7 @@ func TestAnotherBuildIsAnUpgrade(t *testing.T) {
 
 // TestInitWithoutQuorum checks that a survivor is enough to begin the inventory for a recovery.
 func TestInitWithoutQuorum(t *testing.T) {
+	tier.Need(t, tier.Long)
 	for name, binary := range map[string]cluster.Binary{"theseus": cluster.Theseus(t), "3.5": cluster.Etcd(t, "3.5")} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // enableAuth turns authentication on, and returns a file with root's password.
@@ -39,6 +40,7 @@ func passwordFile(t *testing.T, password string) string {
 
 // TestLogin_missingOrWrong runs init and check against a cluster with authentication.
 func TestLogin_missingOrWrong(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Binary: cluster.Etcd(t, "3.4")})
 	initWith := func(args ...string) (int, string) {

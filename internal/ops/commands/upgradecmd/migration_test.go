@@ -15,6 +15,7 @@ import (
 	"theseus/internal/storage/vfs"
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // program runs the real binary in dir, and returns its exit code and output.
@@ -52,7 +53,7 @@ func deliveredPrograms() []string {
 }
 
 func TestMigrationChangesNothingUnasked(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	c := cluster.New(t, cluster.Options{Size: 3, Binary: cluster.Etcd(t, "3.4"), Token: "unasked"})
 	expect := func(dir, args string, code int, text string, files int) {
 		t.Helper()
@@ -101,7 +102,7 @@ func withoutSpace(t *testing.T, line string, code int, text string) {
 }
 
 func TestMigrationToTheProgramThatRuns(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	cluster.New(t, cluster.Options{Token: "sameprogram"})
 	code, out := program(t, t.TempDir(), "migrate --cluster sameprogram --yes --no-rehearsal")
 	if code != 0 || !strings.Contains(out, "nothing to do") {

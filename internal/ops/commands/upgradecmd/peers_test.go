@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // tlsPeers is a running cluster with TLS between its members, and its inventory.
@@ -116,6 +117,7 @@ func TestCheck_sourceAddress(t *testing.T) {
 
 // TestCheck_hiddenByStreams changes the files under members whose connections stay open.
 func TestCheck_hiddenByStreams(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	p := startTLSPeers(t, cluster.Etcd(t, "3.5"), []string{"127.0.0.1"})
 	p.wantPeers("")
@@ -128,6 +130,7 @@ func TestCheck_hiddenByStreams(t *testing.T) {
 }
 
 func TestCheck_autoTLSWithOneMemberDown(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	p := startTLSPeers(t, cluster.Etcd(t, "3.4"), nil, "--peer-auto-tls")
 	p.Members[(p.Leader()+1)%3].Kill()

@@ -13,6 +13,7 @@ import (
 	"theseus/internal/ops/upgrade/plan"
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // Every line with --to VERSION that gets past its flags must have --releases, or it would download from GitHub.
@@ -89,7 +90,7 @@ func (w withoutSums) Open(name string) (fs.File, error) {
 }
 
 func TestUpgradeTo_getsTheReleases(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	cluster.New(t, cluster.Options{Binary: cluster.Etcd(t, "3.4"), Token: "getsreleases"})
 	expect := session(t)
 	dir := cluster.EtcdArchives(t, "3.5", "3.6")

@@ -12,10 +12,12 @@ import (
 
 	"theseus/internal/ops/client/v2client"
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // TestV2Warnings covers an open v2 API beside v3 authentication, and bytes that are not UTF-8.
 func TestV2Warnings(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for name, b := range map[string]cluster.Binary{"etcd": cluster.Etcd(t, "3.5"), "Theseus": cluster.Theseus(t)} {
 		t.Run(name, func(t *testing.T) {

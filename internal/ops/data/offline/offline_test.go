@@ -21,6 +21,7 @@ import (
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/data/offline"
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // result is what one run of a tool left.
@@ -54,8 +55,11 @@ var logLine = regexp.MustCompile(`(?m)^\d{4}-\d\d-\d\dT.*\n`)
 // verifyLine is what help and completion say of the command that etcdutl does not have.
 var verifyLine = regexp.MustCompile(`(?ms)^_etcdutl_verify\(\).*?^}\n\n|^    commands\+=\("verify"\)\n|^  verify [^\n]*\n`)
 
+// patch is the patch release, in which etcd may be ahead.
+var patch = regexp.MustCompile(`(etcdutl version: 3\.7)\.\d+`)
+
 func (r result) comparable() result {
-	r.Stdout = verifyLine.ReplaceAllString(r.Stdout, "")
+	r.Stdout = patch.ReplaceAllString(verifyLine.ReplaceAllString(r.Stdout, ""), "$1")
 	r.Stderr = verifyLine.ReplaceAllString(logLine.ReplaceAllString(r.Stderr, ""), "")
 	return r
 }
@@ -168,6 +172,7 @@ func TestCommandLines(t *testing.T) {
 // TestSnapshotFiles compares what is said of snapshots of every version, in every
 // format, with etcdutl's words, and checks that ours leaves the file alone.
 func TestSnapshotFiles(t *testing.T) {
+	tier.Need(t, tier.Long)
 	for _, minor := range []string{"3.7", "3.6", "3.5", "3.4"} {
 		t.Run(minor, func(t *testing.T) {
 			path := snapshot(t, minor, history(t))

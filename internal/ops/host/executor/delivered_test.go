@@ -6,9 +6,12 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"theseus/test/harness/tier"
 )
 
 func TestWhichProgramsMayBeReplaced(t *testing.T) {
+	tier.Need(t, tier.Long)
 	dir := t.TempDir()
 	host := NewHost(Spec{Kind: string(KindProcess), PIDFile: dir + "/pid"})
 	run := func(name string, args ...string) {

@@ -84,7 +84,7 @@ func TestRevert(t *testing.T) {
 
 // TestRevertKilledAnywhere kills an activation or its reversal before each change, and reverts again.
 func TestRevertKilledAnywhere(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	l, archive := layouts["separate WAL"], newArchive(t)
 	for _, step := range []volume.Op{volume.Activate, volume.Revert} {
 		t.Run(string(step), func(t *testing.T) {

@@ -181,7 +181,7 @@ func TestReplace(t *testing.T) {
 
 // TestKilledAnywhere kills the script before its first, second, third… change, and repeats the steps.
 func TestKilledAnywhere(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	archive := newArchive(t)
 	for name, l := range layouts {
 		t.Run(name, func(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	"theseus/internal/ops/host"
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 // single returns the client URL and the flags of a cluster of one member.
@@ -110,6 +111,7 @@ func wantIdle(t *testing.T, d Dir, want bool) {
 }
 
 func TestProcess(t *testing.T) {
+	tier.Need(t, tier.Long)
 	for name, program := range map[string][]string{"etcd": {cluster.Peer(t, "3.4", "etcd")}, "theseus": {cluster.Theseus(t).Path, "serve"}} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -120,6 +122,7 @@ func TestProcess(t *testing.T) {
 }
 
 func TestServiceDirs(t *testing.T) {
+	tier.Need(t, tier.Long)
 	for kind, supervisor := range map[string]string{"runit": "runsv", "s6": "s6-supervise"} {
 		t.Run(kind, func(t *testing.T) {
 			if _, err := exec.LookPath(supervisor); err != nil {
@@ -166,6 +169,7 @@ func docker(t *testing.T, args ...string) string {
 }
 
 func TestDocker(t *testing.T) {
+	tier.Need(t, tier.Long)
 	if os.Getuid() != 0 || exec.Command("docker", "version").Run() != nil {
 		cluster.Missing(t, "needs root and Docker")
 	}

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/crypto/ssh/knownhosts"
 
 	"theseus/test/harness/sshd"
+	"theseus/test/harness/tier"
 )
 
 func publicLine(key ssh.PublicKey) string {
@@ -39,7 +40,10 @@ func certify(t *testing.T, ca, file string, cert ssh.Certificate) {
 
 // TestKnownHosts gives the same known_hosts to OpenSSH and to the built-in client, against a real
 // sshd that has a certified Ed25519 key and a plain ECDSA key.
-func TestKnownHosts(t *testing.T) { withEachClient(t, tryKnownHosts) }
+func TestKnownHosts(t *testing.T) {
+	tier.Need(t, tier.Long)
+	withEachClient(t, tryKnownHosts)
+}
 
 func tryKnownHosts(t *testing.T) {
 	dir := t.TempDir()

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"theseus/test/harness/sshd"
+	"theseus/test/harness/tier"
 )
 
 const (
@@ -61,6 +62,7 @@ func TestSudoWithOneTimeCode(t *testing.T) {
 }
 
 func TestSudoRunsOnce(t *testing.T) {
+	tier.Need(t, tier.Long)
 	server := sshd.StartWithSudo(t, "")
 	login, err := os.ReadFile(server.Dir + "/login")
 	must(t, err)

@@ -7,6 +7,7 @@ import (
 
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 // service returns the directory of a runit service for a command.
@@ -26,6 +27,7 @@ func (l *lab) service(command string, down bool) string {
 
 // No member has ever run: m1 is in a crash loop, m2 is stopped, and the host of m3 is dead. Staging has twins.
 func TestClusterThatIsDown(t *testing.T) {
+	tier.Need(t, tier.Long)
 	l := newLab(t)
 	prod := l.site()
 	staging := l.site()
@@ -42,6 +44,7 @@ func TestClusterThatIsDown(t *testing.T) {
 
 // The survivor accepts connections and never responds. Its flags no longer name the others, so only its data can.
 func TestSurvivorWithoutQuorum(t *testing.T) {
+	tier.Need(t, tier.Long)
 	l := newLab(t)
 	site := l.site()
 	survivor := l.service(l.member(1), false)

@@ -48,6 +48,7 @@ cp "$(command -v xargs)" k0s
 
 // TestDistributions follows the advice of migrate.
 func TestDistributions(t *testing.T) {
+	tier.Need(t, tier.Long)
 	a := cluster.NewAuthority(t)
 	a.Issue("server-client", "etcd-server", 2, "127.0.0.1", "192.0.2.1")
 	a.Issue("client", "etcd-client", 3)

@@ -13,6 +13,7 @@ import (
 	"theseus/test/harness/hosttest"
 	"theseus/test/harness/short"
 	"theseus/test/harness/sshd"
+	"theseus/test/harness/tier"
 )
 
 // lab has sites that all use the addresses 192.0.2.N. A site is a network namespace without a way out, and a host is
@@ -124,6 +125,7 @@ func (l *lab) expect(site namespace, line string, texts ...string) {
 
 // The sites have equal IDs and data. Production's m3 is down, and the operator's own network is that of staging.
 func TestTwinSites(t *testing.T) {
+	tier.Need(t, tier.Long)
 	l := newLab(t)
 	prod := l.site()
 	staging := l.site()
@@ -160,6 +162,7 @@ done`, "sh", string(site), string(apart))
 
 // With default flags, every etcd has the same name, IDs and URLs.
 func TestNamedHostIsNotThisMachine(t *testing.T) {
+	tier.Need(t, tier.Long)
 	l := newLab(t)
 	laptop := l.site()
 	site := l.site()

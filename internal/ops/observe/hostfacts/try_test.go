@@ -24,6 +24,7 @@ import (
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/hostshell"
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // stopped returns the reader of a plain process that does not run.
@@ -120,6 +121,7 @@ initial-cluster-state: existing
 }
 
 func TestTrialStartFindsAllBlockers(t *testing.T) {
+	tier.Need(t, tier.Long)
 	etcd := cluster.Peer(t, "3.6", "etcd")
 	r := stopped(t, t.TempDir(), []string{"ETCD_NAME=m1"}, etcd, "--name=m1", "--enable-v2", "--proxy=off", "--snapshot-cuont=1",
 		"--max-txn-ops=many", "--max-wals=3", "--quota-backend-bytes=9000000", "--auth-token=jwt,priv-key=/missing.pem,sign-method=RS256")

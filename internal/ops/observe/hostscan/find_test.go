@@ -11,7 +11,7 @@ import (
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/host/executor"
 	"theseus/test/harness/hosttest"
-	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // TestKeeper reads control groups as hosts of several kinds show them.
@@ -40,7 +40,7 @@ func TestKeeper(t *testing.T) {
 
 // TestFindSupervised finds a member under real supervisors.
 func TestFindSupervised(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	program := hosttest.Sleeper(t)
 	for _, by := range []struct {
 		kind       executor.Kind

@@ -13,6 +13,7 @@ import (
 	"theseus/internal/ops/host/hostshell"
 	"theseus/test/harness/hosttest"
 	"theseus/test/harness/sshd"
+	"theseus/test/harness/tier"
 )
 
 func TestHiddenSettingsAreNotDefaults(t *testing.T) {
@@ -25,6 +26,7 @@ func TestHiddenSettingsAreNotDefaults(t *testing.T) {
 }
 
 func TestFindWithSudoPassword(t *testing.T) {
+	tier.Need(t, tier.Long)
 	program := hosttest.Sleeper(t)
 	server := sshd.StartWithSudo(t, sshd.SudoWithPassword)
 	dir := filepath.Join(t.TempDir(), "m")

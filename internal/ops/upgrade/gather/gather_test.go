@@ -16,6 +16,7 @@ import (
 	"theseus/internal/etcd/facts"
 	"theseus/internal/ops/inventory"
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // TestEveryVersionIsAsked holds the questions to all that there is: none may fail for
@@ -100,6 +101,7 @@ func TestTLSIsAsked(t *testing.T) {
 // TestSilentMembers: a port that accepts and says nothing, and one that speaks another
 // protocol, cost their own answers and no more.
 func TestSilentMembers(t *testing.T) {
+	tier.Need(t, tier.Long)
 	c := cluster.New(t, cluster.Options{Size: 1, Binary: cluster.Etcd(t, "3.4")})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/inventory"
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // stoppedFacts gathers the facts of a member that is down, as if its next start ran program.
@@ -28,6 +29,7 @@ func stoppedFacts(t *testing.T, m *cluster.Member, program string) facts.Offline
 }
 
 func TestOfflineFactsOfEveryVersion(t *testing.T) {
+	tier.Need(t, tier.Long)
 	for _, minor := range []string{"3.3", "3.5", "3.6", "3.7"} {
 		t.Run(minor, func(t *testing.T) {
 			t.Parallel()

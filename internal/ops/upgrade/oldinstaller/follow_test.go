@@ -13,6 +13,7 @@ import (
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/inventory"
 	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 // plainMember is a process with the flag --debug, which its upgrade removes.
@@ -98,6 +99,7 @@ func (p *plainMember) expect(file, want string) {
 }
 
 func TestScriptFollowsEachSwap(t *testing.T) {
+	tier.Need(t, tier.Long)
 	for name, word := range map[string]string{"relative": "./bin/etcd", "in a sourced file": "$SERVER"} {
 		t.Run(name, func(t *testing.T) {
 			p := newPlainMember(t)
@@ -149,6 +151,7 @@ func TestScriptStartsTheseusThroughALink(t *testing.T) {
 }
 
 func TestLaunchersOfAPlan(t *testing.T) {
+	tier.Need(t, tier.Long)
 	const command = "./bin/etcd --name a --data-dir kv --debug"
 	for name, c := range map[string]struct {
 		text       string
@@ -180,6 +183,7 @@ func TestLaunchersOfAPlan(t *testing.T) {
 }
 
 func TestLauncherOfAProgramThatIsHandedBack(t *testing.T) {
+	tier.Need(t, tier.Long)
 	const command = "./bin/etcd --name a --data-dir kv"
 	for name, c := range map[string]struct {
 		text   string

@@ -15,6 +15,7 @@ import (
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/launch"
 	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 // trip takes a plain process over a route as a run does. Its start script is read by a real shell.
@@ -151,7 +152,11 @@ func randomLauncher(r *rand.Rand, all []hosttest.Written) executor.Texts {
 // After each swap the script starts the member as it is, and the way back restores every byte.
 func TestAnyRouteThereAndBack(t *testing.T) {
 	sleeper := hosttest.Sleeper(t)
-	for seed := range uint64(8) {
+	seeds := uint64(2)
+	if tier.Runs(tier.Long) {
+		seeds = 8
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			r := rand.New(rand.NewPCG(seed, 0))

@@ -12,9 +12,11 @@ import (
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/inventory"
 	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 func TestProcessIsHandedBackToItsScript(t *testing.T) {
+	tier.Need(t, tier.Long)
 	sleeper := hosttest.Sleeper(t)
 	const plain = "etcd-bin/c-a/etcd"
 	for name, c := range map[string]struct {
@@ -74,6 +76,7 @@ func TestProcessIsHandedBackToItsScript(t *testing.T) {
 }
 
 func TestScriptAndTheFileThatItSources(t *testing.T) {
+	tier.Need(t, tier.Long)
 	sleeper := hosttest.Sleeper(t)
 	for name, variables := range map[string]string{"own": "ETCD_NAME=a\nETCD_CORS=x\n", "shared": "\nETCD_CORS=x\n"} {
 		t.Run(name, func(t *testing.T) {

@@ -11,11 +11,13 @@ import (
 	"theseus/internal/ops/upgrade/gather"
 	"theseus/internal/storage/vfs"
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // TestRehearseWithLog begins copies with the cluster's own log, which a learner has brought: all
 // of it, since no member has taken a snapshot. Of the learner nothing is left.
 func TestRehearseWithLog(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c, file := production(t, cluster.Options{Size: 3, Binary: cluster.Etcd(t, "3.5")}, cluster.Theseus(t).Path)
 	was := pids(c)

@@ -97,6 +97,7 @@ func scratches(t *testing.T, dir string) []string {
 // TestRehearse carries the way from real etcd 3.4 to Theseus out on a copy, with the
 // members' flags, and finds nothing.
 func TestRehearse(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c, file := production(t, cluster.Options{Size: 3, Binary: cluster.Etcd(t, "3.4"), Args: []string{"--snapshot-count=5000", "--quota-backend-bytes", "100000000"}}, cluster.Theseus(t).Path)
 	was, tmp := pids(c), openDir(t)
@@ -163,6 +164,7 @@ func TestRehearseHops(t *testing.T) {
 
 // TestRehearseInterrupted ends a rehearsal in its middle: nothing of it is left.
 func TestRehearseInterrupted(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c, file := production(t, cluster.Options{Size: 1, Binary: cluster.Etcd(t, "3.4")}, cluster.Theseus(t).Path)
 	was, tmp := pids(c), openDir(t)

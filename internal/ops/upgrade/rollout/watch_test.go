@@ -19,6 +19,7 @@ import (
 	"theseus/internal/ops/host/hostdata"
 	"theseus/internal/ops/run/runner"
 	"theseus/internal/storage/vfs/vfstest"
+	"theseus/test/harness/tier"
 )
 
 // watchedRun is an upgrade of the fake cluster from etcd 3.6, in the order m2, m3, ..., m1.
@@ -385,6 +386,7 @@ func TestInterruptionOnlyPauses(t *testing.T) {
 
 // TestPutBackKilledAnywhere kills the tool at each record after the crash is in the journal.
 func TestPutBackKilledAnywhere(t *testing.T) {
+	tier.Need(t, tier.Long)
 	for kill, died := 0, true; died; kill++ {
 		synctest.Test(t, func(t *testing.T) {
 			x := newWatchedRun(t, 3, "/etcd-3.6", "/etcd-3.7")

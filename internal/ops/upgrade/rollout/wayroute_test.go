@@ -17,7 +17,7 @@ import (
 	"theseus/internal/ops/upgrade/fromhosts"
 	"theseus/internal/ops/upgrade/plan"
 	"theseus/internal/storage/vfs/vfstest"
-	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // etcdRoute is an upgrade between two versions of etcd.
@@ -93,7 +93,7 @@ func TestRollback_keepsThePlansPromise(t *testing.T) {
 
 // The upgrade and its rollback are each killed at many records.
 func TestRollback_fromAnywhereOnARoute(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	for _, e := range etcdRoutes {
 		synctest.Test(t, func(t *testing.T) {
 			forward := func(o RunOptions) { _, _ = Run(t.Context(), o) }

@@ -14,10 +14,12 @@ import (
 
 	"theseus/internal/ops/host/executor"
 	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 // The real engine serves the requests, behind a proxy that admits only one old version of the API.
 func TestOldEngine(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	e := hosttest.NewEngine(t)
 	sleeper := hosttest.Sleeper(t)

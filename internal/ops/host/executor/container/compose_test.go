@@ -30,6 +30,7 @@ func composeTool(t *testing.T) []string {
 // TestCompose moves a container of the real Compose to another image and back. The tool is killed
 // after each of its changes, and Compose must never see two containers of the service.
 func TestCompose(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	e := hosttest.NewEngine(t)
 	program, dir := hosttest.Sleeper(t), t.TempDir()
@@ -138,6 +139,7 @@ func TestLabelChanges(t *testing.T) {
 
 // TestDockerNeeds stages an image without a shell for containers that need one, or another file.
 func TestDockerNeeds(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	e := hosttest.NewEngine(t)
 	program, dir := hosttest.Sleeper(t), t.TempDir()

@@ -14,6 +14,7 @@ import (
 	"theseus/internal/ops/host/executor"
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 func TestImageIDs(t *testing.T) {
@@ -35,6 +36,7 @@ func TestImageIDs(t *testing.T) {
 
 // The real Compose must accept the edited file, and leave the swapped container alone.
 func TestComposeRecreatesNothing(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	e := hosttest.NewEngine(t)
 	ctx := t.Context()

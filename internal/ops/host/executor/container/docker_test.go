@@ -21,6 +21,7 @@ import (
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/hosttest"
 	"theseus/test/harness/sshd"
+	"theseus/test/harness/tier"
 )
 
 // TestDockerRealMember swaps a real member there and back with its data on a bind mount,
@@ -79,6 +80,7 @@ var errKilled = errors.New("killed")
 // TestDockerKilledAnywhere kills the tool before its first, second, third… change in the
 // engine, and lets another one do the same step again.
 func TestDockerKilledAnywhere(t *testing.T) {
+	tier.Need(t, tier.Long)
 	e := hosttest.NewEngine(t)
 	program := hosttest.Sleeper(t)
 	a := e.Image("a", program, "/etcd", `CMD ["/etcd"]`)
@@ -152,6 +154,7 @@ func runningOf(all map[string]container.InspectResponse) (n int) {
 // TestDockerGivesUpInTheMiddle turns round after every change of a Swap: a Swap to what
 // was there before leads back to the very container, whatever was made ready.
 func TestDockerGivesUpInTheMiddle(t *testing.T) {
+	tier.Need(t, tier.Long)
 	e := hosttest.NewEngine(t)
 	program := hosttest.Sleeper(t)
 	a, b := e.Image("a", program, "/etcd", `CMD ["/etcd"]`), e.Image("b", program, "/etcd", `CMD ["/etcd"]`, "LABEL of=b")
@@ -180,6 +183,7 @@ func TestDockerGivesUpInTheMiddle(t *testing.T) {
 // TestDockerCarriesEverythingOver makes a container with many settings again, and
 // compares what the engine says of the two.
 func TestDockerCarriesEverythingOver(t *testing.T) {
+	tier.Need(t, tier.Long)
 	e := hosttest.NewEngine(t)
 	program := hosttest.Sleeper(t)
 	a := e.Image("a", program, "/bin/etcd", `CMD ["/bin/etcd"]`, "ENV IMAGE=a", "LABEL image=a", "EXPOSE 1", "VOLUME /extra")
@@ -211,6 +215,7 @@ func TestDockerCarriesEverythingOver(t *testing.T) {
 // TestDockerRefusals are the containers that cannot be moved without losing something,
 // and the programs that could not be started.
 func TestDockerRefusals(t *testing.T) {
+	tier.Need(t, tier.Long)
 	e := hosttest.NewEngine(t)
 	program := hosttest.Sleeper(t)
 	a, b := e.Image("a", program, "/etcd", `CMD ["/etcd"]`), e.Image("b", program, "/etcd", `CMD ["/etcd"]`, "LABEL of=b")
@@ -336,6 +341,7 @@ func TestDockerStopsAtOnce(t *testing.T) {
 // TestDockerOverSSH moves a container through an sshd, and breaks the connection between
 // two steps.
 func TestDockerOverSSH(t *testing.T) {
+	tier.Need(t, tier.Long)
 	e := hosttest.NewEngine(t)
 	if !strings.HasPrefix(e.API.DaemonHost(), "unix://") {
 		cluster.Missing(t, "the engine of this machine has no socket to reach through sshd")

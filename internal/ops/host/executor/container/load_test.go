@@ -14,6 +14,7 @@ import (
 
 	"theseus/internal/ops/host/executor"
 	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 // anotherSleeper returns a program that differs from hosttest.Sleeper by a suffix.
@@ -64,6 +65,7 @@ func TestLoadProgramKeepsTheRestOfTheImage(t *testing.T) {
 }
 
 func TestLoadProgramUsesAnEarlierImageForItsShell(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	e := hosttest.NewEngine(t)
 	ctx := t.Context()

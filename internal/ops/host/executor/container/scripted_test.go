@@ -14,6 +14,7 @@ import (
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/launch"
 	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 func awaitReady(t *testing.T, x executor.Executor) {
@@ -26,6 +27,7 @@ func awaitReady(t *testing.T, x executor.Executor) {
 }
 
 func TestEntrypointScripts(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	e := hosttest.NewEngine(t)
 	sleeper := hosttest.Sleeper(t)

@@ -14,10 +14,12 @@ import (
 	"theseus/internal/ops/host/executor"
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 // The operator re-creates the member's container with another flag after the swap.
 func TestDockerKeepsEdits(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	e, ctx := hosttest.NewEngine(t), t.Context()
 	etcd := executor.Program{Image: e.Image("etcd", cluster.Peer(t, "3.7", "etcd"), "/etcd", `ENTRYPOINT ["/etcd"]`)}

@@ -22,6 +22,7 @@ import (
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/hosttest"
 	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 const containerdConfig = `version = 2
@@ -102,6 +103,7 @@ func runPod(t *testing.T, kubelet runtimev1.RuntimeServiceClient, image string) 
 }
 
 func TestNodeWithoutCrictl(t *testing.T) {
+	tier.Need(t, tier.Long)
 	ctx := t.Context()
 	image := podimage.Name("0123456789ab")
 	x, kubelet := realNode(t, image)

@@ -68,6 +68,7 @@ func supervise(t *testing.T, dir, command string) *manual {
 }
 
 func TestSupervisord(t *testing.T) {
+	tier.Need(t, tier.Long)
 	etcd := executor.Program{Binary: cluster.Peer(t, "3.7", "etcd")}
 	ours := executor.Program{Binary: cluster.Theseus(t).Path}
 	for _, way := range []string{"command", "script"} {

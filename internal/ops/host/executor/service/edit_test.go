@@ -87,6 +87,7 @@ func TestOpenRCEdit(t *testing.T) {
 
 // A real shell runs each edited script, with a program that prints its flags and variables.
 func TestScriptsTakeAnyValue(t *testing.T) {
+	tier.Need(t, tier.Long)
 	program := filepath.Join(t.TempDir(), "etcd")
 	must(t, os.WriteFile(program, []byte("#!/bin/sh\nprintf '%s\\n' x \"$@\"; env; echo x\n"), 0o755))
 	text := func(script string) []byte { return []byte(script) }

@@ -14,6 +14,7 @@ import (
 	"theseus/internal/ops/host/hostshell"
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 // TestProgramIn finds the program in run scripts as people write them.
@@ -48,6 +49,7 @@ func TestProgramIn(t *testing.T) {
 
 // TestServiceDirs moves a real member to ours and back under real supervisors.
 func TestServiceDirs(t *testing.T) {
+	tier.Need(t, tier.Long)
 	for _, by := range []struct {
 		kind, supervisor, logger string
 		end                      syscall.Signal // upon which the supervisor ends its services, too

@@ -51,6 +51,7 @@ func upgradeAndSettle(t *testing.T, x *service, old, next executor.Program, plac
 }
 
 func TestSettleServiceDir(t *testing.T) {
+	tier.Need(t, tier.Long)
 	sleeper := hosttest.Sleeper(t)
 	for name, c := range map[string]struct {
 		own, place string

@@ -8,9 +8,11 @@ import (
 
 	"theseus/internal/ops/host/executor"
 	"theseus/test/harness/hosttest"
+	"theseus/test/harness/tier"
 )
 
 func TestSwapBackInServiceDir(t *testing.T) {
+	tier.Need(t, tier.Long)
 	for name, c := range map[string]struct {
 		meanwhile, added string
 		linked           bool // run is the site's symbolic link again
