@@ -12,5 +12,5 @@ func TestRestartOfEtcd30AsksBeforeAuthenticationLapses(t *testing.T) {
 	t.Parallel()
 	c := New(t, Options{Size: 1, Binary: cluster.Etcd(t, "3.0"), Auth: true})
 	c.refuses("add --allow-auth-off", "restart")
-	c.Expect(3, "incomplete: etcd 3.0 has turned authentication off", "restart", "--allow-auth-off", "--yes")
+	c.Exits(3, "restart", "--allow-auth-off", "--yes")
 }

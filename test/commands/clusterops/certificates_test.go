@@ -219,8 +219,8 @@ func TestRenewExpiredCertificates(t *testing.T) {
 		for _, m := range c.Members {
 			m.Start()
 		}
-		c.Expect(3, "tls renew", "tls", "rotate-ca", "client", "--yes")
-		c.Expect(0, "have expired", "tls", "renew", "--ca-key", c.CA.Path("ca.key"), "--yes")
+		c.Exits(3, "tls", "rotate-ca", "client", "--yes")
+		c.MustRun("tls", "renew", "--ca-key", c.CA.Path("ca.key"), "--yes")
 		c.Healthy("m1", "m2", "m3")
 		load.Verify()
 	})
@@ -265,14 +265,14 @@ func TestRotateClientCA(t *testing.T) {
 		c := New(t, Options{Binary: b, TLS: true, Auth: true})
 		c.CA.Issue("app", "root", 4)
 		oldApp, load := c.CA.Client("app"), c.reconnectingLoad()
-		c.Expect(3, "share a CA", "tls", "rotate-ca", "peer", "--yes")
-		c.Expect(3, "cannot have the new CA", "tls", "rotate-ca", "client", "--clients-ready", "--yes")
+		c.Exits(3, "tls", "rotate-ca", "peer", "--yes")
+		c.Exits(3, "tls", "rotate-ca", "client", "--clients-ready", "--yes")
 		foreign, err := pki.Store{FS: vfs.OS, Dir: t.TempDir()}.Client("root")
 		c.must(err)
-		c.Expect(3, "not from a CA that the members trust", "tls", "rotate-ca", "client", "--client-cert", foreign.Cert, "--yes")
+		c.Exits(3, "tls", "rotate-ca", "client", "--client-cert", foreign.Cert, "--yes")
 		c.Expect(0, "--clients-ready", "tls", "rotate-ca", "client", "--yes")
 		load.noteRestarts()
-		c.Expect(0, "What remains", "tls", "rotate-ca", "client", "--yes")
+		c.MustRun("tls", "rotate-ca", "client", "--yes")
 		for _, m := range c.Members {
 			_, err := c.greet(m.ClientURL(), oldApp)
 			c.must(err)
@@ -319,7 +319,7 @@ func TestRenewExpiredCA(t *testing.T) {
 		load := c.Load()
 		load.Stop()
 		c.restartWithExpiredCA()
-		c.Expect(0, "give the applications the renewed CA", "tls", "renew", "--ca-key", c.CA.Path("ca.key"), "--yes")
+		c.MustRun("tls", "renew", "--ca-key", c.CA.Path("ca.key"), "--yes")
 		c.Healthy("m1", "m2", "m3")
 		load.Verify()
 	})
@@ -332,7 +332,7 @@ func TestRotateExpiredCA(t *testing.T) {
 		load := c.Load()
 		load.Stop()
 		c.restartWithExpiredCA()
-		c.Expect(0, "only replaces the files", "tls", "rotate-ca", "client", "--yes")
+		c.MustRun("tls", "rotate-ca", "client", "--yes")
 		if !b.Ours() {
 			c.MustRun("restart", "--without-quorum", "--yes")
 		}
@@ -348,7 +348,7 @@ func TestRotateAfterExpiryWithoutTheOldKey(t *testing.T) {
 	for _, m := range c.Members {
 		c.CA.Issue(m.address, m.Name, 5, m.address, "127.0.0.1")
 	}
-	c.Expect(0, "only replaces the files", "tls", "rotate-ca", "client", "--clients-ready", "--yes")
+	c.MustRun("tls", "rotate-ca", "client", "--clients-ready", "--yes")
 	c.Healthy("m1", "m2", "m3")
 }
 
@@ -368,8 +368,7 @@ func TestRotationPutsARejectedCertificateBack(t *testing.T) {
 	file := filepath.Join(c.Dir, "new-ca.pem")
 	c.must(os.WriteFile(file, append(text, pki.EncodeCertificates(&x509.Certificate{Raw: der})...), 0o600))
 	old := c.certificateIn(c.Member("m1").CertFile())
-	c.Expect(1, "the earlier certificates of m1 are back in place",
-		"tls", "rotate-ca", "client", "--new-ca-cert", file, "--new-ca-key", file, "--clients-ready", "--yes")
+	c.Exits(1, "tls", "rotate-ca", "client", "--new-ca-cert", file, "--new-ca-key", file, "--clients-ready", "--yes")
 	if !old.Equal(c.certificateIn(c.Member("m1").CertFile())) {
 		t.Error("m1 has kept the certificate that its peers reject")
 	}

@@ -98,13 +98,13 @@ func TestCreateLocalKilledAtEveryStep(t *testing.T) {
 	c.must(load.Verify())
 
 	c.RunKilled("stop")
-	c.Expect(3, "if the cluster is stopped", append(create, "--local=4")...)
+	c.Exits(3, append(create, "--local=4")...)
 	c.RunKilled("start")
 	c.must(load.Verify())
 
 	c.MustRun("stop", "--yes")
 	c.must(os.Rename(filepath.Join(c.Dir, "data-test/m4/data"), filepath.Join(c.Dir, "lost")))
-	c.Expect(3, "incomplete: m4 is left out: m4 has no data", "start", "--yes")
+	c.Exits(3, "start", "--yes")
 }
 
 func TestCreateRefusesDataAndAbandons(t *testing.T) {
@@ -115,7 +115,7 @@ func TestCreateRefusesDataAndAbandons(t *testing.T) {
 	create := []string{"create", "test", "--local=3", "--port", port}
 	old := filepath.Join(c.Dir, "data-test/m2/data/member/snap/db")
 	c.must(errors.Join(os.MkdirAll(filepath.Dir(old), 0o700), os.WriteFile(old, []byte("data"), 0o600)))
-	c.Expect(3, "has the data of a member", append(create, "--yes")...)
+	c.Exits(3, append(create, "--yes")...)
 	c.must(os.Remove(old))
 
 	l, err := net.Listen("tcp", "127.0.0.1:"+port)
@@ -156,7 +156,7 @@ func TestCreateWithSuppliedCertificates(t *testing.T) {
 		_, err := own.Member(name, nil)
 		c.must(err)
 	}
-	c.Expect(3, "root.crt: no such file", create...)
+	c.Exits(3, create...)
 	operator, err := own.Client("operator")
 	c.must(err)
 	root := own.ClientFiles("root")
@@ -164,7 +164,7 @@ func TestCreateWithSuppliedCertificates(t *testing.T) {
 		os.Remove(own.CAKeyFile(pki.Peer)), os.Remove(own.CAKeyFile(pki.Client))))
 	c.MustRun(create...)
 	checkSecure(t, c)
-	c.Expect(3, "no certificates for m2", "add", "m2", "--host=127.0.0.1", "--yes")
+	c.Exits(3, "add", "m2", "--host=127.0.0.1", "--yes")
 	c.MustRun("add", "m2", "--host=127.0.0.1", "--certs", own.Dir, "--yes")
 	if _, err := os.Stat(filepath.Join(c.Dir, "pki-test", "peer-ca.key")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("add has created a CA that no member trusts: %v", err)

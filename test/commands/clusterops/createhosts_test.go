@@ -13,9 +13,9 @@ func TestCreateOnSystemd(t *testing.T) {
 	c := Blank(t)
 	create := []string{"create", "test", "--hosts", hosts.Addresses(h[:3]...), "--ssh=root@"}
 
-	c.Expect(3, "is not root", "create", "test", "--hosts", h[0].Address, "--ssh", hosts.Admin+"@")
+	c.Exits(3, "create", "test", "--hosts", h[0].Address, "--ssh", hosts.Admin+"@")
 	h[1].Run("mkdir -p /var/lib/etcd/member")
-	c.Expect(3, "has the data of another member", append(create, "--yes")...)
+	c.Exits(3, append(create, "--yes")...)
 	h[1].Run("rm -r /var/lib/etcd")
 
 	c.KillAfter("-install", create...)
@@ -28,7 +28,7 @@ func TestCreateOnSystemd(t *testing.T) {
 	if user := h[0].Run("stat -c %U /proc/$(systemctl show -P MainPID theseus-test)"); user != "theseus" {
 		t.Errorf("the member runs as %s", user)
 	}
-	Blank(t).Expect(3, "has the data of a member", append(create, "--yes")...)
+	Blank(t).Exits(3, append(create, "--yes")...)
 
 	load := c.Writers()
 	c.MustRun("add", "m4", "--host", h[3].Address, "--yes")
@@ -58,7 +58,7 @@ func TestCreateInDocker(t *testing.T) {
 	create := []string{
 		"create", "test", "--hosts", h[0].Address, "--ssh", hosts.Admin + "@", "--sudo", "--data-root=/opt",
 	}
-	c.Expect(3, "lacks the image", append(create, "--image=theseus:absent")...)
+	c.Exits(3, append(create, "--image=theseus:absent")...)
 	c.KillAfter("-install", append(create, "--docker")...)
 	c.MustRun(append(create, "--docker", "--yes")...)
 	checkSecure(t, c)

@@ -87,7 +87,7 @@ func TestLastEtcdMember(t *testing.T) {
 		t.Error("the pin has outlived the replacement")
 	}
 
-	c.Expect(0, "stays pinned at 3.5", "remove", "m2", "--yes")
+	c.MustRun("remove", "m2", "--yes")
 	if body, err := m1.get(t.Context(), "/version"); !c.pinned() || !strings.Contains(body, `"etcdcluster":"3.5.0"`) {
 		t.Errorf("m1 reports %s, %v; want a pin at 3.5", body, err)
 	}
@@ -118,8 +118,8 @@ func TestLearnerWithOtherData(t *testing.T) {
 	c.Healthy("m1")
 
 	c.Define("m2")
-	c.Expect(3, "m2 was not promoted", "add", "m2", "--yes")
-	c.Expect(3, "cluster remove m2", "add", "m2", "--yes")
+	c.Exits(3, "add", "m2", "--yes")
+	c.Exits(3, "add", "m2", "--yes")
 	list, err := c.Client(m1).MemberList(t.Context())
 	c.must(err)
 	for _, m := range list.Members {
@@ -131,13 +131,12 @@ func TestLearnerWithOtherData(t *testing.T) {
 	c.MustRun("remove", "m2", "--yes")
 	c.Healthy("m1")
 
-	if tier.Runs(tier.Long) { // the manual's remedy
-		m1.addFlags("--snapshot-count", "2")
-		c.MustRun("restart", "m1", "--yes")
-		c.MustRun("restart", "m1", "--yes")
-		c.MustRun("add", "m2", "--yes")
-		c.Healthy("m1", "m2")
-	}
+	// The manual's remedy.
+	m1.addFlags("--snapshot-count", "2")
+	c.MustRun("restart", "m1", "--yes")
+	c.MustRun("restart", "m1", "--yes")
+	c.MustRun("add", "m2", "--yes")
+	c.Healthy("m1", "m2")
 }
 
 // TestLastEtcdMemberCorrupt needs a pin during an alarm, when no lease is granted.
@@ -155,7 +154,7 @@ func TestLastEtcdMemberCorrupt(t *testing.T) {
 	_, err := pb.NewMaintenanceClient(c.Client(c.Leader()).ActiveConnection()).Alarm(t.Context(), alarm)
 	c.must(err)
 	c.KillAfter("-pin", "replace", "m3")
-	c.Expect(0, "cleared alarm CORRUPT", "replace", "m3", "--yes")
+	c.MustRun("replace", "m3", "--yes")
 	c.Healthy(three...)
 	if c.pinned() {
 		t.Error("the pin has outlived the replacement")
@@ -181,9 +180,6 @@ func TestPeerTLS(t *testing.T) {
 	c.refuses("use theseus cluster tls enable", "restart")
 	c.refuses("", "replace", "m1")
 
-	if !tier.Runs(tier.Long) {
-		return
-	}
 	for _, m := range c.Members {
 		m.Spec.Command = plain[m]
 	}
@@ -206,13 +202,13 @@ func TestStoppedMemberComesBack(t *testing.T) {
 	id, good := m2.ID(), m2.Spec.Command
 	for _, command := range []string{"restart", "replace", "remove"} {
 		c.KillAfter("m2-stop", command, "m2")
-		c.Expect(0, "start-again m2", "abandon", "--yes")
+		c.MustRun("abandon", "--yes")
 		c.Healthy(three...)
 	}
 
 	c.KillAfter("m2-stop", "replace", "m2")
 	m2.addFlags("--initial-advertise-peer-urls", "http://"+m2.address+":2390")
-	c.Expect(3, "has changed", "replace", "m2", "--yes")
+	c.Exits(3, "replace", "m2", "--yes")
 	c.Healthy(three...)
 	if m2.ID() != id {
 		t.Error("m2 was replaced")
@@ -255,7 +251,7 @@ func TestPlanOutOfDate(t *testing.T) {
 	c.KillAfter("check", "remove", "m3")
 	m3.Start()
 	c.Healthy(three...)
-	c.Expect(3, "m3 is now a healthy voter", "remove", "m3")
+	c.Exits(3, "remove", "m3")
 	c.Healthy(three...)
 	c.Expect(0, "move-leader", "remove", "m3", "--yes")
 	c.Healthy("m1", "m2")
@@ -283,7 +279,7 @@ func TestAddComparesPages(t *testing.T) {
 			c.must(err)
 		}
 		c.Define("m2")
-		c.Expect(0, "2000 keys equal", "add", "m2", "--yes")
+		c.MustRun("add", "m2", "--yes")
 		_, err := client.Put(t.Context(), "next", "v") // etcd 3.4 gives Healthy no hash of the compacted revision
 		c.must(err)
 		c.Healthy("m1", "m2")

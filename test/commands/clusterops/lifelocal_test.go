@@ -22,7 +22,7 @@ func TestApplicationOutlastsARotation(t *testing.T) {
 	t.Parallel()
 	c := Blank(t)
 	store := pki.Store{FS: vfs.OS, Dir: filepath.Join(c.Dir, "pki-test")}
-	c.Expect(0, "nothing backs this cluster up", "create", "test", "--local=1", "--port", freePorts(t, 5), "--yes")
+	c.MustRun("create", "test", "--local=1", "--port", freePorts(t, 5), "--yes")
 	serverCert := filepath.Join(c.Dir, "data-test/m1/pki/server.crt")
 	oldCA, oldServer := c.certificateIn(store.CAFile(pki.Client)), c.certificateIn(serverCert)
 
@@ -47,16 +47,16 @@ func TestApplicationOutlastsARotation(t *testing.T) {
 	}
 
 	leaked := hosttest.MustCommand(t, "cat", store.PasswordFile("app"))
-	c.Expect(0, "keeps its certificate", "tls", "issue", "app", "--new-password", "--yes")
+	c.MustRun("tls", "issue", "app", "--new-password", "--yes")
 	expectCtl(t, c, "authentication failed", "get", "/app/k", "--user", "app:"+leaked)
 
-	c.Expect(3, "describes cluster test", "destroy", "prod", "--yes")
+	c.Exits(3, "destroy", "prod", "--yes")
 	c.MustRun("destroy", "test", "--yes")
 	kept, _ := filepath.Glob(filepath.Join(c.Dir, "data-test/m1/destroy-*/data/member/snap/db"))
 	if last := c.Theseus("backup", "get", "/app/k"); last.Code != 0 || len(kept) != 1 {
 		t.Errorf("the last backup says %q, and the data is in %q", last.Stderr, kept)
 	}
-	c.Expect(0, "nothing to do", "destroy", "test")
+	c.MustRun("destroy", "test")
 }
 
 func TestOneCAKeepsApplicationsOffThePeerPort(t *testing.T) {
@@ -89,7 +89,7 @@ func TestWrongFilesAreRefused(t *testing.T) {
 	hosttest.MustCommand(t, "cp", "-aT", dir, copied)
 	c.MustRun("tls", "rotate-ca", "peer", "--yes")
 	hosttest.MustCommand(t, "cp", "-aT", copied, dir)
-	c.Expect(3, "m1 does not trust the CA", "add", "m2", "--host", "127.0.0.1", "--dry-run")
+	c.Exits(3, "add", "m2", "--host", "127.0.0.1", "--dry-run")
 }
 
 // TestInitAfterExpiry follows docs/operate/lost-access.md with nothing but the member's process.

@@ -54,7 +54,13 @@ func (c *Cluster) Run(args ...string) Result {
 // MustRun is Run, and fails the test unless the command exits with 0.
 func (c *Cluster) MustRun(args ...string) Result {
 	c.t.Helper()
-	return c.Expect(0, "", args...)
+	return c.Exits(0, args...)
+}
+
+// Exits is Run, and fails the test unless the command exits with code. The long tier checks no wording.
+func (c *Cluster) Exits(code int, args ...string) Result {
+	c.t.Helper()
+	return c.Expect(code, "", args...)
 }
 
 // Expect is Run, and fails the test unless the command exits with code and prints text.

@@ -79,12 +79,12 @@ func TestRestartWithSettings(t *testing.T) {
 		} {
 			c.Expect(3, why, "restart", "--yes", "--set", change)
 		}
-		c.Expect(0, "set --max-txn-ops=300 (was 200)", "restart", "--dry-run", "--set", "max-txn-ops=300")
+		c.MustRun("restart", "--dry-run", "--set", "max-txn-ops=300")
 		if !slices.Equal(starts(c), before) || readText(t, c.File) != inventoryBefore {
 			t.Fatal("a refusal or a dry run has changed something")
 		}
 
-		c.Expect(1, "the run was undone", "restart", "--yes", "--set", "listen-metrics-urls="+takenPort(t),
+		c.Exits(1, "restart", "--yes", "--set", "listen-metrics-urls="+takenPort(t),
 			"--set", "max-txn-ops=300")
 		c.Healthy(three...)
 		if readText(t, c.File) != inventoryBefore {

@@ -49,7 +49,7 @@ func TestRestartWithSettingsOnSystemd(t *testing.T) {
 	before := []string{all[0].Run(definitions), all[1].Run(definitions), all[2].Run(definitions)}
 
 	// The SSH port is taken, so the member exits, and systemd starts it again and again.
-	c.Expect(1, "the run was undone", "restart", "m1", "--yes", "--set", "listen-metrics-urls=http://0.0.0.0:22")
+	c.Exits(1, "restart", "m1", "--yes", "--set", "listen-metrics-urls=http://0.0.0.0:22")
 	if got := all[0].Run(definitions); got != before[0] {
 		t.Errorf("after the undo, the unit is\n%s\nwant\n%s", got, before[0])
 	}

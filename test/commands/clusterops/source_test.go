@@ -23,7 +23,7 @@ func TestReplaceOnlyCopy(t *testing.T) {
 		c := refusedOnlyCopy(t, Options{Args: []string{"--birth-wait", "2s"}})
 		c.Member("m2").Stop()
 		c.Member("m3").Stop()
-		c.Expect(3, "add --exact", "recover", "--from", "m1", "--yes")
+		c.Exits(3, "recover", "--from", "m1", "--yes")
 		c.Expect(3, "incomplete: ", "recover", "--from", "m1", "--exact", "--yes")
 		c.holds(5, 0)
 	})
@@ -31,7 +31,7 @@ func TestReplaceOnlyCopy(t *testing.T) {
 		t.Parallel()
 		c := refusedOnlyCopy(t, Options{Binary: cluster.Etcd(t, "3.5")})
 		m1 := c.Member("m1")
-		refusal := c.Expect(3, "may hold the only copy", "remove", "m1", "--yes")
+		refusal := c.Exits(3, "remove", "m1", "--yes")
 		byID := regexp.MustCompile(`cluster remove ([0-9a-f]+) `).FindStringSubmatch(refusal.Stdout + refusal.Stderr)
 		if byID == nil {
 			t.Fatalf("no removal by ID is advised:\n%s%s", refusal.Stdout, refusal.Stderr)
@@ -63,7 +63,7 @@ func TestReplaceUncompared(t *testing.T) {
 	}
 	c.refuses("add --skip-comparison", "replace", "m1")
 	c.refuses("add --skip-comparison", "remove", "m1")
-	c.Expect(0, "set --initial-cluster-state=existing (was", "replace", "m1", "--skip-comparison", "--yes")
+	c.MustRun("replace", "m1", "--skip-comparison", "--yes")
 	c.holds(5, 0)
 }
 

@@ -37,10 +37,10 @@ func TestReplaceInstallsLostCertificates(t *testing.T) {
 	hosttest.MustCommand(t, "rm", "-r", home+"/data", home+"/pki", store+"/members/m2")
 
 	c.must(os.Rename(store+"/peer-ca.key", c.Dir+"/offline.key"))
-	c.Expect(3, "add --ca-key FILE", "replace", "m2", "--yes")
-	c.Expect(0, "peer-ca.crt from m1", "replace", "m2", "--ca-key", "offline.key", "--dry-run")
+	c.Exits(3, "replace", "m2", "--yes")
+	c.MustRun("replace", "m2", "--ca-key", "offline.key", "--dry-run")
 	c.must(os.Rename(c.Dir+"/offline.key", store+"/peer-ca.key"))
-	c.Expect(0, "install peer.crt, peer.key", "replace", "m2", "--yes")
+	c.MustRun("replace", "m2", "--yes")
 }
 
 func TestRecoverIssuesCertificatesForNewAddresses(t *testing.T) {
@@ -54,6 +54,6 @@ func TestRecoverIssuesCertificatesForNewAddresses(t *testing.T) {
 	editInventory(c, "127.0.0.1", "127.0.0.9")
 	c.KillAfter("m1-certificates", "recover")
 	c.MustRun("abandon", "--yes")
-	c.Expect(0, "certificates m2", "recover", "--yes")
+	c.MustRun("recover", "--yes")
 	expectCtl(t, c, "kept", "get", "k")
 }

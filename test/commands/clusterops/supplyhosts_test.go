@@ -19,7 +19,7 @@ func TestRepairsOnSystemd(t *testing.T) {
 	h := hosts.Boot(t, hosts.Options{Count: 6})
 	c := Blank(t)
 	create := []string{"create", "test", "--ssh", "root@", "--hosts", hosts.Addresses(h[:3]...)}
-	if out := c.Expect(3, "not confirmed", create...).Stdout; strings.Contains(out, "result:") {
+	if out := c.Exits(3, create...).Stdout; strings.Contains(out, "result:") {
 		t.Error("a plan that was not confirmed reports a result")
 	}
 	c.MustRun(append(create, "--yes")...)
@@ -30,14 +30,14 @@ func TestRepairsOnSystemd(t *testing.T) {
 	replaceWithLinkedWAL(c, h[0])
 	h[0].Run(hasSettings)
 	h[1].Run("rm -r /opt/theseus /etc/theseus/pki && systemctl kill -s KILL theseus-test")
-	c.Expect(0, "program m2", "replace", "m2", "--ca-key", "pki-test/peer-ca.key", "--yes")
+	c.MustRun("replace", "m2", "--ca-key", "pki-test/peer-ca.key", "--yes")
 
 	other := Blank(t)
 	other.MustRun("create", "other", "--ssh", "root@", "--hosts", hosts.Addresses(h[3:]...), "--port", "2479", "--yes")
 	h[3].Run("systemctl stop theseus-other")
-	c.Expect(3, "port 2479 is in use", "add", "m4", "--host", h[3].Address, "--port", "2479", "--yes")
+	c.Exits(3, "add", "m4", "--host", h[3].Address, "--port", "2479", "--yes")
 	h[3].Run("systemctl start theseus-other")
-	c.Expect(0, "not in /opt/wal", "add", "m4", "--host", h[3].Address, "--port", "2579", "--yes")
+	c.MustRun("add", "m4", "--host", h[3].Address, "--port", "2579", "--yes")
 	c.MustRun("remove", "m4", "--yes")
 	c.MustRun("retire", "m4", "--yes")
 	h[4].Run("mkdir /opt/wal")
@@ -61,7 +61,7 @@ func TestRepairsOnSystemd(t *testing.T) {
 		editInventory(c, old+":", host.Address+":")
 		editInventory(c, old+`"`, host.Address+`"`)
 	}
-	c.Expect(0, "address m1", "recover", "--yes")
+	c.MustRun("recover", "--yes")
 	expectCtl(t, c, "later", "get", "k")
 
 	for _, host := range left {

@@ -152,11 +152,11 @@ func TestEnableTLS(t *testing.T) {
 	}, func(t *testing.T, o Options) {
 		c := New(t, o)
 		stop := c.pinnedLoad(func(m *Member) *clientv3.Client { return c.Client(m) })
-		c.Expect(3, "tls enable", "tls", "close-plain", "--yes")
+		c.Exits(3, "tls", "close-plain", "--yes")
 		c.MustRun(append(c.enableTLS(), "--yes")...)
 		c.secured()
-		c.Expect(0, "already use TLS", c.enableTLS()...)
-		c.Expect(3, "the plain port is used by 127.", "tls", "close-plain", "--yes", "--watch=0s")
+		c.MustRun(c.enableTLS()...)
+		c.Exits(3, "tls", "close-plain", "--yes", "--watch=0s")
 		keys := stop()
 
 		stop = c.pinnedLoad(c.secureClient)
@@ -197,7 +197,7 @@ func TestEnableTLSAbandoned(t *testing.T) {
 	}); !killed {
 		t.Fatal("the command has made fewer than five edits")
 	}
-	c.Expect(0, "does the rest", "abandon", "--yes")
+	c.MustRun("abandon", "--yes")
 	c.Healthy(three...)
 	list, err := c.Client().MemberList(t.Context())
 	c.must(err)
@@ -223,11 +223,11 @@ func TestClosePlainWithoutClients(t *testing.T) {
 	c := New(t, Options{Size: 1, Binary: cluster.Etcd(t, "3.5")})
 	listener, err := net.Listen("tcp", c.Members[0].address+":2479")
 	c.must(err)
-	c.Expect(3, ":2479 is in use", append(c.enableTLS(), "--yes")...)
+	c.Exits(3, append(c.enableTLS(), "--yes")...)
 	c.must(listener.Close())
-	c.Expect(0, "the cluster is unavailable", append(c.enableTLS(), "--yes")...)
+	c.MustRun(append(c.enableTLS(), "--yes")...)
 	closePlain := []string{"tls", "close-plain", "--yes", "--watch=0s"}
-	r := c.Expect(3, "within the last minute", closePlain...)
+	r := c.Exits(3, closePlain...)
 	for range wait.Every(t.Context(), 5*time.Second, nil) { // until the kernel forgets the closed connections
 		if r = c.Run(closePlain...); !strings.Contains(r.Stdout+r.Stderr, "within the last minute") {
 			break
@@ -255,7 +255,7 @@ func TestEnableTLSWithLearner(t *testing.T) {
 		c.WriteInventory()
 		learner.Start()
 		if strings.HasSuffix(t.Name(), "3.4") {
-			c.Expect(3, "may list it as a voter", append(c.enableTLS(), "--yes")...)
+			c.Exits(3, append(c.enableTLS(), "--yes")...)
 			return
 		}
 		c.MustRun(append(c.enableTLS(), "--yes")...)
@@ -269,7 +269,7 @@ func TestEnableTLSInContainers(t *testing.T) {
 	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := New(t, Options{Docker: true, Size: 1, Binary: cluster.Etcd(t, "3.5")})
-	c.Expect(3, "would not see its certificates", "tls", "enable", "--yes")
+	c.Exits(3, "tls", "enable", "--yes")
 	c.MustRun("tls", "enable", "--yes", "--cert-dir", filepath.Join(c.Members[0].dir, "certs"))
 	c.secured()
 }

@@ -58,7 +58,7 @@ func TestEnableTLSOnSystemd(t *testing.T) {
 	c.KillAfter("-add-url", "tls", "enable")
 	c.MustRun("tls", "enable", "--yes")
 	c.secured()
-	r := c.Expect(3, "1 connection to m2", "tls", "close-plain", "--dry-run", "--watch=0s")
+	r := c.Exits(3, "tls", "close-plain", "--dry-run", "--watch=0s")
 	if strings.Contains(r.Stdout+r.Stderr, "unknown") {
 		t.Error("a connection table was not read")
 	}

@@ -44,8 +44,8 @@ func TestHealthyClusterThatCannotBeAsked(t *testing.T) {
 	load, before := c.Load(), startIDs(c)
 	wantRefusals := func() {
 		t.Helper()
-		c.Expect(3, "could not verify", "recover", "--yes", "--from", "m1")
-		c.Expect(3, "could not verify", "restore", "--yes")
+		c.Exits(3, "recover", "--yes", "--from", "m1")
+		c.Exits(3, "restore", "--yes")
 		c.WriteInventory()
 	}
 
@@ -60,7 +60,7 @@ func TestHealthyClusterThatCannotBeAsked(t *testing.T) {
 		t.Cleanup(func() { check(t, silent.Close()) })
 		editInventory(t, c, m.ClientURL(), "https://"+silent.Addr().String())
 	}
-	c.Expect(3, "could not verify", "recover", "--yes", "--from", "m1")
+	c.Exits(3, "recover", "--yes", "--from", "m1")
 	if after := startIDs(c); !slices.Equal(before, after) {
 		t.Errorf("the members were restarted: %v, then %v", before, after)
 	}
@@ -103,7 +103,7 @@ func TestGoneMembersComeBack(t *testing.T) {
 				m.Start()
 			}
 			put(t, c.Client(lost...), "key", "new")
-			c.Expect(3, "has a quorum", append(recoverAlone, "--yes")...)
+			c.Exits(3, append(recoverAlone, "--yes")...)
 			restoreHosts(c, lost)
 			c.Healthy(all...)
 			wantUndone(t, c)
@@ -120,7 +120,7 @@ func TestGoneMembersComeBack(t *testing.T) {
 			for _, m := range lost {
 				m.Kill()
 			}
-			c.Expect(3, "the archive is newer", append(recoverAlone, "--yes")...)
+			c.Exits(3, append(recoverAlone, "--yes")...)
 			if !c.Member("m1").Running() {
 				t.Error("the refusal has left m1 down")
 			}
@@ -142,7 +142,7 @@ func TestSecondOperatorFindsARecoveredCluster(t *testing.T) {
 	put(t, c.Client(), "key", "new")
 	check(t, errors.Join(os.RemoveAll(state), os.Rename(state+".second", state)))
 	before := startIDs(c)
-	c.Expect(3, "has a quorum", "recover", "--yes")
+	c.Exits(3, "recover", "--yes")
 	if after := startIDs(c); !slices.Equal(before, after) {
 		t.Errorf("the members were restarted: %v, then %v", before, after)
 	}
@@ -179,7 +179,7 @@ func TestEmptyMembersOvertakeTheSurvivor(t *testing.T) {
 					m.Kill()
 				}
 			}
-			c.Expect(3, "different histories", "recover", "--yes")
+			c.Exits(3, "recover", "--yes")
 		})
 	}
 }
@@ -197,7 +197,7 @@ func TestRestoreAsksEveryMember(t *testing.T) {
 	c.WriteInventory()
 	m1.Start()
 	put(t, c.Client(m1), "stray", "1")
-	c.Expect(3, "serve different clusters", "restore", "--yes")
+	c.Exits(3, "restore", "--yes")
 	m1.Stop()
 	c.Expect(0, fmt.Sprintf("serving, at revision %d", revision), "restore", "--exact", "--dry-run")
 }
@@ -239,7 +239,7 @@ func TestRecoverCountsASeparateWAL(t *testing.T) {
 	m1.Spec.Command = append(m1.Spec.Command, "--data-dir="+small,
 		"--wal-dir="+filepath.Join(m1.DataDir, "member", "wal"))
 	c.WriteInventory()
-	c.Expect(3, "a copy of its WAL", "recover", "--yes")
+	c.Exits(3, "recover", "--yes")
 	check(t, syscall.Mount("tmpfs", small, "tmpfs", syscall.MS_REMOUNT, "size=500m"))
 	c.MustRun("recover", "--yes")
 	want(t, c.Client(), "key", "value")

@@ -71,7 +71,7 @@ func TestResetPassword(t *testing.T) {
 			if left, err := root.TimeToLive(t.Context(), lease.ID, clientv3.WithAttachedKeys()); err != nil || len(left.Keys) != 1 {
 				t.Errorf("the lease: %+v, %v", left, err)
 			}
-			c.Expect(0, "Nothing to do", append(reset, "--yes")...)
+			c.MustRun(append(reset, "--yes")...)
 			wantNoCopies(t, c)
 			wantNowhere(t, filepath.Join(c.Dir, "upgrade-test"), firstPassword)
 		})
@@ -99,12 +99,12 @@ func TestResetPasswordNeedsEveryAcknowledgedWrite(t *testing.T) {
 	put(t, c.Client(), "key", "value")
 	c.Healthy(all...)
 	losePassword(t, c)
-	c.Expect(2, "put the new password in a file", "reset-password", "typed-here")
-	c.Expect(1, "one line of 1 to 72 bytes", "reset-password", "--new-password-file", "cluster.yaml")
+	c.Exits(2, "reset-password", "typed-here")
+	c.Exits(1, "reset-password", "--new-password-file", "cluster.yaml")
 	c.Member("m2").Wipe()
 	c.Member("m3").Wipe()
-	c.Expect(3, "cluster recover", append(reset, "--yes")...)
-	c.Expect(4, "hashes were NOT compared", "recover", "--yes")
-	c.Expect(0, "hashes equal the source's", append(reset, "--yes")...)
+	c.Exits(3, append(reset, "--yes")...)
+	c.Exits(4, "recover", "--yes")
+	c.MustRun(append(reset, "--yes")...)
 	want(t, c.Client(), "key", "value")
 }

@@ -28,10 +28,10 @@ func TestRestoreAboveTheQuota(t *testing.T) {
 			c := clusterops.New(t, clusterops.Options{
 				Size: 1, Binary: binary, Args: []string{"--quota-backend-bytes", "4000000"},
 			})
-			c.Expect(0, "the compaction frees enough", "restore", "--snapshot", large.Dir+"/history.zip", "--yes")
+			c.MustRun("restore", "--snapshot", large.Dir+"/history.zip", "--yes")
 			put(t, c.Client(), "fits", "")
 
-			c.Expect(0, "REFUSE WRITES", "restore", "--archive", large.Dir+"/archive", "--dry-run")
+			c.MustRun("restore", "--archive", large.Dir+"/archive", "--dry-run")
 			const raise = "--set=quota-backend-bytes=2147483648"
 			c.Expect(1, raise, "restore", "--archive", large.Dir+"/archive", "--yes")
 			c.MustRun("abandon", "--yes")

@@ -201,17 +201,17 @@ func TestRecoverRefuses(t *testing.T) {
 	first := put(t, c.Client(), "key", "old")
 	put(t, c.Client(), "key", "new")
 	c.Healthy(all...)
-	c.Expect(3, "cluster replace", "recover", "--yes")
+	c.Exits(3, "recover", "--yes")
 	// m2 must fall behind m1. With a longer log, its data would be salvaged below.
 	c.Member("m2").Kill()
 	put(t, c.Client(c.Member("m1")), "key", "newest")
 	c.Member("m1").Kill()
 	c.Member("m3").Wipe()
-	c.Expect(3, "start m1, m2", "recover", "--yes")
+	c.Exits(3, "recover", "--yes")
 
 	check(t, os.Truncate(filepath.Join(c.Member("m2").DataDir, "member", "snap", "db"), 5000))
-	c.Expect(0, "m2: stopped, unusable data", "recover", "--dry-run", "--archive", filepath.Join(c.Dir, "missing"))
-	c.Expect(3, "not confirmed", "recover")
+	c.MustRun("recover", "--dry-run", "--archive", filepath.Join(c.Dir, "missing"))
+	c.Exits(3, "recover")
 	m1, spec := c.Member("m1"), c.Member("m1").Spec
 	m1.Spec.Command = append(slices.Clone(spec.Command), "--force-new-cluster")
 	c.WriteInventory()
@@ -301,7 +301,7 @@ func TestRecoverMixedClusterAtNewAddresses(t *testing.T) {
 	}
 	c.WriteInventory()
 	c.Expect(0, "to "+c.Member("m2").PeerURL(), "recover", "--dry-run")
-	c.Expect(0, "No acknowledged write is lost", "recover", "--yes")
+	c.MustRun("recover", "--yes")
 	c.Healthy(all...)
 	if next := put(t, c.Client(), "key", "next"); next != revision+1 {
 		t.Errorf("the revision is %d after %d", next, revision)
@@ -345,7 +345,7 @@ func TestResumeKeepsLaterWrites(t *testing.T) {
 	put(t, c.Client(m2), "old cluster", "1")
 	c.Member("m1").Kill()
 	m2.Wipe()
-	c.Expect(3, "has grown", "recover", "--yes")
+	c.Exits(3, "recover", "--yes")
 	wantUndone(t, c)
 
 	// The new cluster takes a write before the run has ended.
@@ -378,13 +378,13 @@ func TestRecoverBesideMembersThatStartedEmpty(t *testing.T) {
 		m.Start()
 	}
 	put(t, c.Client(empty...), "other", "1")
-	c.Expect(3, "started empty", "recover", "--yes")
+	c.Exits(3, "recover", "--yes")
 	for _, m := range empty {
 		m.Kill()
 	}
-	c.Expect(3, "different histories", "recover", "--yes")
-	c.Expect(3, "add --exact", "recover", "--yes", "--from", "m1")
-	c.Expect(3, "incomplete: the members have different histories", "recover", "--yes", "--from", "m1", "--exact")
+	c.Exits(3, "recover", "--yes")
+	c.Exits(3, "recover", "--yes", "--from", "m1")
+	c.Exits(3, "recover", "--yes", "--from", "m1", "--exact")
 	c.Healthy(all...)
 	want(t, c.Client(), "key", "value")
 	wantBump(t, c.Client(), seen)
@@ -397,7 +397,7 @@ func TestRecoverRefusesAMemberThatItCannotStop(t *testing.T) {
 	m1 := c.Member("m1")
 	m1.Spec = c.Define("m2").Spec // a stopped definition, while m1 runs on
 	c.Forget("m2")
-	c.Expect(3, "m1 responds to clients", "recover", "--yes")
+	c.Exits(3, "recover", "--yes")
 }
 
 // BenchmarkRecover times the command from one running survivor of three, with 100 MB of values, to

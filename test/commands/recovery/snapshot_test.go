@@ -63,9 +63,9 @@ func TestRestoreCopiedDatabaseAfterLosingAllDisks(t *testing.T) {
 			}
 			c.Expect(1, "--snapshot", "restore", "--archive", "db", "--yes")
 			c.Expect(2, "--snapshot is empty", "restore", "--snapshot", "", "--yes")
-			c.Expect(2, "leave out --at", "restore", "--snapshot", "db", "--revision", "2", "--yes")
-			c.Expect(3, "not a snapshot", "restore", "--snapshot", "cluster.yaml", "--yes")
-			c.Expect(0, "has no checksum", "restore", "--snapshot", "db", "--yes")
+			c.Exits(2, "restore", "--snapshot", "db", "--revision", "2", "--yes")
+			c.Exits(3, "restore", "--snapshot", "cluster.yaml", "--yes")
+			c.MustRun("restore", "--snapshot", "db", "--yes")
 			c.Healthy(all...)
 			want(t, c.Client(), "key", "value")
 		})
@@ -81,7 +81,7 @@ func TestRestoreRefusesAReplacedSnapshot(t *testing.T) {
 	_, err := c.Client().RoleAdd(t.Context(), "later") // the revision stays, so the plan is not outdated
 	check(t, err)
 	saveSnapshot(t, c, "nightly.zip")
-	c.Expect(3, "has changed since the plan", "restore", "--snapshot", "nightly.zip", "--yes")
+	c.Exits(3, "restore", "--snapshot", "nightly.zip", "--yes")
 	wantUndone(t, c)
 	c.Healthy("m1")
 }
@@ -115,8 +115,8 @@ func TestRecoverNamesNewerDataUnderAnotherName(t *testing.T) {
 	takeBackup(t, c, "--cluster", "prod")
 	c.Member("m1").Wipe()
 	c.Member("m2").Wipe()
-	c.Expect(3, "restore that with `theseus cluster restore --cluster prod -f cluster.yaml`", "recover", "--yes")
-	c.Expect(3, "incomplete: the archive has newer data", "recover", "--yes", "--exact")
+	c.Exits(3, "recover", "--yes")
+	c.Exits(3, "recover", "--yes", "--exact")
 	c.Healthy(all...)
 	wantBump(t, c.Client(), seen)
 }

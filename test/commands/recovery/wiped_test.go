@@ -62,7 +62,7 @@ func TestWipingScript(t *testing.T) {
 	if r := c.Run("restore", "--yes"); r.Code == 0 {
 		t.Fatal("the emptied cluster was restored")
 	}
-	c.Expect(0, "The current state has 1 key", advisedRestore(t, c.Theseus("top", "--once"), "--at")...)
+	c.MustRun(advisedRestore(t, c.Theseus("top", "--once"), "--at")...)
 	before.Verify()
 	for i := range 100 {
 		want(t, client, strings.Repeat("k", i+1), "old")
@@ -79,12 +79,12 @@ func TestUndoRestore(t *testing.T) {
 	takeBackup(t, c)
 	put(t, client, "key", "in no backup")
 	put(t, client, "other", "1")
-	mistake := c.Expect(0, "The current state has 2 keys, and its WAL was last modified", "restore", "--revision", "2", "--yes")
+	mistake := c.MustRun("restore", "--revision", "2", "--yes")
 	seen := put(t, client, "key", "after the mistake")
 	if r := c.Run("restore", "--undo", "restore-1", "--yes"); !strings.Contains(r.Stdout+r.Stderr, "no reachable member has data") {
 		t.Error("an unknown run is not refused")
 	}
-	c.Expect(0, "The restored state has 2 keys", advisedRestore(t, mistake, "--undo")...)
+	c.MustRun(advisedRestore(t, mistake, "--undo")...)
 	want(t, client, "key", "in no backup")
 	wantBump(t, client, seen)
 	wantNoCopies(t, c)

@@ -60,10 +60,7 @@ func (l *live) felt(mayFail int) {
 // is. The version rises when the operator says so.
 func TestApply_held(t *testing.T) {
 	tier.Need(t, tier.Long)
-	from := "3.4"
-	if tier.Runs(tier.Long) {
-		from = "3.5"
-	}
+	const from = "3.5"
 	l := start(t, cluster.Etcd(t, from), cluster.Theseus(t), nil)
 	held := func(verb, out string) {
 		t.Helper()

@@ -153,9 +153,6 @@ func TestApply_secured(t *testing.T) {
 	x.end(handover)
 	l.felt(handover)
 	l.versions("Theseus")
-	if !tier.Runs(tier.Long) {
-		return
-	}
 	if _, err := l.client().Delete(t.Context(), "k", clientv3.WithPrefix()); err != nil { // a history begins with nothing
 		t.Fatal(err)
 	}

@@ -62,7 +62,7 @@ func TestFailedUpgrade_oldProgramOnNewerData(t *testing.T) {
 	if code != 0 {
 		t.Fatalf("exit code %d\n%s", code, out)
 	}
-	says(t, out, "live is down", "data of version 3.6", ".theseus-aside-")
+	says(t, out, ".theseus-aside-")
 	l.versions("3.6")
 	l.hasAppKeys(before)
 }

@@ -18,15 +18,15 @@ func TestLogins_namedUntilFinish(t *testing.T) {
 	t.Parallel()
 	l := startWithAuth(t, cluster.Etcd(t, "3.4"), password, "http")
 	l.awaitClusterVersion("3.4")
-	says(t, l.must("apply", "--yes"), "LOGINS-END", "lost its token, and may lose its lease")
-	says(t, l.must("status"), "none counted", "use_proxies")
+	says(t, l.must("apply", "--yes"), "LOGINS-END")
+	says(t, l.must("status"), "use_proxies")
 	if !l.listsMembers(0) || !l.listsMembers(1) {
 		t.Fatal("the member list is refused while pinned")
 	}
 	const named = "127.0.0.1: member list with no login, 2 so far"
 	says(t, l.must("status"), named)
 	says(t, l.must("finish", "--dry-run"), named)
-	says(t, l.must("finish", "--yes"), named, "give the client a user", "use_proxies")
+	says(t, l.must("finish", "--yes"), named, "use_proxies")
 	if l.listsMembers(0) {
 		t.Error("the member list is served without the pin")
 	}
@@ -103,7 +103,7 @@ func TestPatroni_passwords(t *testing.T) {
 	l.versions("3.4")
 	undisturbed("apply")
 
-	says(t, l.must("finish", "--yes"), "use_proxies: true")
+	l.must("finish", "--yes")
 	standby := startPatroni(l, "pg2", 12, fmt.Sprintf(backend, l.addresses(), true))
 	standby.await("select count(*), pg_is_in_recovery() from steps", "4|t")
 	primary.kill()

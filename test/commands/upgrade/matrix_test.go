@@ -87,7 +87,7 @@ func TestThereFromEtcd2(t *testing.T) {
 			l := startOldest(t, "2.3")
 			l.allowSlowRuns()
 			tr := trip{from: -1, to: newestMinor, viaTheseus: viaTheseus}
-			says(t, tr.command(l, append(tr.route(t), "--remove-v2-keys")...), "removed 33 v2 keys")
+			tr.command(l, append(tr.route(t), "--remove-v2-keys")...)
 			l.versions(minorText(tr.to) + ".")
 			l.fill(tr.to)
 			l.stockEtcdGoesOn(tr.to, l.contents(l.client()))

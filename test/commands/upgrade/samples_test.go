@@ -13,7 +13,7 @@ import (
 )
 
 // TestSamples starts real etcd from each sample that the project ships, with only its addresses,
-// names and paths changed, and upgrades it to Theseus. The long tier adds the rollback.
+// names and paths changed, and upgrades it to Theseus. It then rolls back.
 func TestSamples(t *testing.T) {
 	tier.Need(t, tier.Long)
 	t.Parallel()
@@ -94,10 +94,8 @@ func upgradeSample(t *testing.T, file string, setUp func(l *live, text string)) 
 	}
 	l.must("apply", flags...)
 	expect("Theseus")
-	if tier.Runs(tier.Long) {
-		l.must("rollback")
-		expect("3.7.")
-	}
+	l.must("rollback")
+	expect("3.7.")
 }
 
 // configured makes the i-th member a process of etcd with a configuration file, in which the pairs

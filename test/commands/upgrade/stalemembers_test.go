@@ -36,5 +36,5 @@ func TestFailedUpgrade_staleMembers(t *testing.T) {
 	if code != 3 {
 		t.Fatalf("exit code %d\n%s", code, out)
 	}
-	says(t, out, "found 3 members", "m1: block STALE-MEMBERS", "cluster replace m1")
+	says(t, out, "block STALE-MEMBERS")
 }

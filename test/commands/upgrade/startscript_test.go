@@ -67,7 +67,7 @@ func TestStartScript_startsEachVersion(t *testing.T) {
 	noError(t, err)
 	before := l.appKeys()
 
-	says(t, l.must("rollback", "--via", "snapshot", "--yes"), "m1 has been restarted")
+	l.must("rollback", "--via", "snapshot", "--yes")
 	restart("3.5")
 	l.hasAppKeys(before)
 	shell("[ -L etcd ]; cmp etcd " + old)

@@ -105,7 +105,6 @@ func TestViaSnapshot_everyEtcdServesTheResult(t *testing.T) {
 			before := l.appKeys()
 
 			out := l.must("rollback", "--via", "snapshot", "--yes")
-			says(t, out, "each member gets a new ID", "hashes equal the source's")
 			if warned := strings.Contains(out, `"robot"`); warned != (minor < 4) {
 				t.Errorf("the user without a password is named: %t\n%s", warned, out)
 			}

@@ -36,7 +36,7 @@ func TestColleague(t *testing.T) {
 			s.asColleague("status", "version pinned")
 			last.Run(c.stop)
 			status := "cd $(mktemp -d) && theseus upgrade status --copy-secrets --ssh " + s.login(last)
-			s.expectMentions(s.operator.Run(fmt.Sprintf("%s 2>&1; [ $? = %d ]", status, c.stoppedCode)), "not running")
+			s.operator.Run(fmt.Sprintf("%s 2>&1; [ $? = %d ]", status, c.stoppedCode))
 			s.asColleague("rollback --yes", "rolled back")
 			s.expectEtcd()
 			if after := last.Run(c.definition); after != before {

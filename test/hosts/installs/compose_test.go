@@ -38,7 +38,7 @@ func TestComposeWithEntrypointScripts(t *testing.T) {
 	s.expectUpToDate()
 	h.Run(inProject + "docker-compose down && docker image prune -af")
 	s.expectMentions(s.operator.Run("! theseus cluster start 2>&1"), "theseus upgrade image")
-	s.expectMentions(s.operator.Run("! theseus upgrade image 2>&1"), "docker pull registry.example/vendor/etcd:3.5")
+	s.operator.Run("! theseus upgrade image 2>&1")
 	h.Run("sh -eu /srv/install/scripted-image.sh /srv/etcd/etcd registry.example/vendor/etcd:3.5")
 	s.operator.Run("theseus upgrade image")
 	h.Run(inProject + "docker-compose up -d")

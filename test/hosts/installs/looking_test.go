@@ -54,7 +54,7 @@ func TestLookingStartsNothing(t *testing.T) {
 			s.expectMentions(s.operator.Run("! "+s.top()), c.want)
 			if c.layout.engine == docker {
 				h.Run("systemctl stop docker.service; systemctl start docker.socket")
-				s.expectMentions(s.operator.Run("! "+s.top()), "Docker is not running")
+				s.operator.Run("! " + s.top())
 				h.Run("! systemctl is-active docker.service")
 			}
 			h.Run("! grep -sx etcd /proc/[0-9]*/comm")

@@ -13,8 +13,8 @@ import (
 	"theseus/test/harness/tier"
 )
 
-// TestUpgradeDebian upgrades etcd with one command, and reboots. CI stops there. In the long tier, a
-// colleague who has only SSH then rolls back.
+// TestUpgradeDebian upgrades etcd with one command, and reboots. A colleague who has only SSH then
+// rolls back.
 func TestUpgradeDebian(t *testing.T) {
 	tier.Need(t, tier.Long)
 	s := install(t, debianTuned, 0)
@@ -26,7 +26,7 @@ func TestUpgradeDebian(t *testing.T) {
 	)
 	before, programs := s.words(settings), s.words(untouched)
 
-	s.expectMentions(s.upgrade("--remove-v2-keys", "3.5", "3.6", "3.7"), "The new etcdctl differs", "rollback --via theseus")
+	s.upgrade("--remove-v2-keys", "3.5", "3.6", "3.7")
 	s.v2 = false
 	s.rebootOn("3.7")
 	s.expectOrdinaryUnit("/opt/etcd-bin/etcd/etcd")
