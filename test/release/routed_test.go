@@ -27,7 +27,7 @@ func installRecorded(t *testing.T, dir, name string) (home string) {
 	run(t, dir, "mv", "-T", name, home)
 	for _, line := range lines(read(t, home, "programs.txt")) {
 		path, release, _ := strings.Cut(line, " ")
-		run(t, home, "cp", cluster.Etcd(t, release).Path, path)
+		fill(t, filepath.Join(home, path), release)
 	}
 	return home
 }

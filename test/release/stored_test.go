@@ -18,48 +18,54 @@ import (
 	"theseus/internal/consensus/startup/dataloss"
 	"theseus/internal/etcd/version"
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
-// TestStored opens, with the current binary, what record.sh made each release write.
+// TestStored opens, with the current binary, what record.sh made each release write. Beyond the data, the journal and
+// the archive, CI checks each format as its first release and as the last release wrote it.
 func TestStored(t *testing.T) {
 	for _, release := range released(t) {
 		t.Run(release.String(), func(t *testing.T) {
+			since := func(minor int) bool {
+				first := version.V(0, minor, 0)
+				return release.AtLeast(first) && (release == first || release == released(t)[0] || tier.Runs(tier.Long))
+			}
 			dir := t.TempDir()
+			reserveRecordedAddresses(t)
 			run(t, ".", "tar", "-xzf", "testdata/"+release.String()+".tar.gz", "--no-same-owner", "-C", dir)
 			checkBirthRecord(t, dir)
 			m := start(t, filepath.Join(dir, "data"))
 			checkData(t, dir, m)
 			checkJournal(t, dir, m)
 			checkArchive(t, dir, release)
-			if release.AtLeast(version.V(0, 6, 0)) {
+			if since(6) {
 				checkHistory(t, filepath.Join(dir, "history"))
 				checkArchiveRecords(t, filepath.Join(dir, "history"), release)
 				checkKnownHosts(t, dir)
 			}
-			if release.AtLeast(version.V(0, 3, 0)) {
-				reserveRecordedAddresses(t)
+			if since(3) {
 				checkMixedCluster(t, dir)
 			}
-			if release.AtLeast(version.V(0, 4, 0)) {
+			if since(4) {
 				checkCreatedCluster(t, dir, release)
 			}
-			if release.AtLeast(version.V(0, 5, 0)) {
+			if since(5) {
 				checkSeparateBackup(t, dir)
 				checkKeptProgram(t, dir)
 			}
-			if release.AtLeast(version.V(0, 7, 0)) {
+			if since(7) {
 				emptied := filepath.Join(dir, "emptied")
 				checkLineage(t, emptied)
 				checkSavedKeys(t, emptied, checkToken(t, emptied))
 				checkOverruledPeer(t, dir)
 			}
-			if release.AtLeast(version.V(0, 8, 0)) {
+			if since(8) {
 				checkRouteRecord(t, dir)
 				checkStagedRollback(t, dir)
 				checkDowngradeRecord(t, dir)
 				checkBreakMarks(t, filepath.Join(dir, "breaks"), release)
 			}
-			if release.AtLeast(version.V(0, 9, 0)) {
+			if since(9) {
 				checkEditRecord(t, dir)
 				checkRepairJournal(t, dir)
 				checkPutBackJournal(t, dir)

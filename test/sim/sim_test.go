@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"theseus/test/harness/tier"
 )
 
 var (
@@ -86,6 +88,7 @@ func TestLeaseSeeds(t *testing.T) {
 // TestRotSeeds runs seeds in which disks rot under bbolt's files, the log and the
 // snapshots: a wrong value that anybody is told fails the run.
 func TestRotSeeds(t *testing.T) {
+	tier.Need(t, tier.Long)
 	seeds(t, rotKind, 40, "damage done: .db", "damage done: .wal", "damage done: .sums", "damage done: .snap", "damage fenced at a start", "damage found: .db", "steps of shrinking", "repairs", "members replaced")
 }
 
@@ -97,6 +100,7 @@ func TestLongSeeds(t *testing.T) {
 // TestVersionSeeds runs seeds with members of several versions: an entry that one of them
 // dies of fails the run.
 func TestVersionSeeds(t *testing.T) {
+	tier.Need(t, tier.Long)
 	seeds(t, versionKind, 40, "members as etcd 3.4", "members as etcd 3.5", "members as etcd 3.6", "members as theseus 3.4", "downgrades enabled", "downgrades cancelled",
 		"members that move to another version", "members that go back to an older version", "snapshots forced", "holds of the cluster version", "cluster versions that rise", "members that go back under a hold")
 }
@@ -104,12 +108,14 @@ func TestVersionSeeds(t *testing.T) {
 // TestBirthSeeds runs seeds in which members find no data where there was some, one, several
 // or all at once: one that begins anew under its old id fails the run.
 func TestBirthSeeds(t *testing.T) {
+	tier.Need(t, tier.Long)
 	seeds(t, birthKind, 48, "directories that are not mounted", "quorums without their directories", "members held: their data is lost", "members held: somebody is to be heard first", "clusters founded by a quorum")
 }
 
 // TestColdSeeds runs seeds in which power cuts, compactions and new files come between the
 // checkpoint of an index and the start that finds it.
 func TestColdSeeds(t *testing.T) {
+	tier.Need(t, tier.Long)
 	seeds(t, coldKind, 40, "backend: loaded the index checkpoint", "backend: cannot use the index checkpoint; rebuilding the index from the database",
 		"snapshots installed", "defragmentations", "repairs")
 }

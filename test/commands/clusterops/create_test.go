@@ -70,6 +70,7 @@ func checkSecure(t *testing.T, c *Cluster) {
 }
 
 func TestCreateLocal(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := Blank(t)
 	create := []string{"create", "test", "--local=3", "--port", freePorts(t, 0)}

@@ -221,6 +221,7 @@ func TestStoppedMemberComesBack(t *testing.T) {
 
 // The copy has new file times, so only the revision shows that it is old.
 func TestStartStopsAMemberThatServesAnOlderCopy(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := New(t, Options{Size: 1})
 	m, early := c.Member("m1"), t.TempDir()

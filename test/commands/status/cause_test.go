@@ -10,12 +10,12 @@ import (
 	"testing"
 
 	"theseus/test/harness/cluster"
-	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // TestAllCommandsNameTheSameCause breaks a real etcd, and asks each command that judges a cluster.
 func TestAllCommandsNameTheSameCause(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for cause, breakIt := range map[string]func(*testing.T, cluster.Options) *cluster.Cluster{
 		"WAL damaged": damagedWAL, "unknown flag --retired": unknownFlag, "2 separate clusters": loneMembers,

@@ -92,6 +92,7 @@ func TestApply_held(t *testing.T) {
 // TestApply_killed ends the tool at one line of the journal after the other, chosen at
 // random, by kill -9 and now and then by Ctrl-C, and runs it again until it is through.
 func TestApply_killed(t *testing.T) {
+	tier.Need(t, tier.Long)
 	l := start(t, cluster.Etcd(t, "3.4"), cluster.Theseus(t), nil)
 	x := l.load()
 	rnd := rand.New(rand.NewPCG(7, uint64(time.Now().UnixNano())))

@@ -18,6 +18,7 @@ import (
 
 	"theseus/internal/ops/client/ask"
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // controlPlane stands in for the two objects that the members of the project's own chart may use.
@@ -60,6 +61,7 @@ func (c *controlPlane) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestOwnChartWithoutHooks(t *testing.T) {
+	tier.Need(t, tier.Long)
 	r, program := newRelease(t, newProcessNode), cluster.Theseus(t).Path
 	c := withRole(r)
 	// A StatefulSet ends its surplus pods, and restarts the last of the others, at the same moment.

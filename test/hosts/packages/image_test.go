@@ -18,6 +18,7 @@ import (
 
 // TestImage starts the shipped image in every way that the manual and the samples describe.
 func TestImage(t *testing.T) {
+	tier.Need(t, tier.Long)
 	image := cluster.Image(t)
 	for name, test := range map[string]func(*testing.T, string){
 		"contents": imageContents, "volume of 0.2.0": imageOldVolume, "as etcd": imageAsEtcd, "manifests": imageManifests,

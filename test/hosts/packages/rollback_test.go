@@ -9,10 +9,12 @@ import (
 	"testing"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // TestChartLeavesAVolumeForTheOldImage takes over the last pod of a chart that has a pre-stop hook and no runAsUser.
 func TestChartLeavesAVolumeForTheOldImage(t *testing.T) {
+	tier.Need(t, tier.Long)
 	if os.Geteuid() != 0 {
 		cluster.Missing(t, "this test needs root")
 	}

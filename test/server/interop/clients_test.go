@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // ctlScript is what people do with an etcdctl. Behind "<" is what they type to it; a command
@@ -92,6 +93,7 @@ func outputOf(cmd *exec.Cmd, until string, endless bool) (string, error) {
 
 // TestEveryEtcdctl: the etcdctl of each version finds no difference between a real etcd 3.7 and ours.
 func TestEveryEtcdctl(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	quick := []string{"--bcrypt-cost", "4"}
 	real := cluster.New(t, cluster.Options{Binary: cluster.Etcd(t, "3.7"), Args: quick})
@@ -106,7 +108,7 @@ func TestEveryEtcdctl(t *testing.T) {
 				answers <- ctlTranscript(t, etcdctl, real.Members[0])
 			}()
 			got := ctlTranscript(t, etcdctl, ours.Members[0])
-			if diff := cmp.Diff(<-answers, got); diff != "" {
+			if diff := cmp.Diff(<-answers, got, anyPatch); diff != "" {
 				t.Errorf("etcdctl %s sees a difference (-etcd 3.7 +theseus):\n%s", minor, diff)
 			}
 			if testing.Verbose() {
@@ -212,7 +214,7 @@ func readAnswer(t *testing.T, res *http.Response, path string) string {
 func TestJSONClients(t *testing.T) {
 	t.Parallel()
 	want, got := jsonTranscript(t, cluster.Etcd(t, "3.7")), jsonTranscript(t, cluster.Theseus(t))
-	if diff := cmp.Diff(want, got); diff != "" {
+	if diff := cmp.Diff(want, got, anyPatch); diff != "" {
 		t.Errorf("JSON clients see a difference (-etcd 3.7 +theseus):\n%s", diff)
 	}
 	if testing.Verbose() {

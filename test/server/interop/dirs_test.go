@@ -16,6 +16,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // facts are what a directory holds, as its server tells it.
@@ -172,6 +173,7 @@ func TestDirectoryThereAndBack(t *testing.T) {
 
 // TestDirectoryAfterKill is the same with kill -9 at each change of hands.
 func TestDirectoryAfterKill(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, minor := range minors {
 		t.Run(minor, func(t *testing.T) {
@@ -202,6 +204,7 @@ func TestDirectoryAfterKill(t *testing.T) {
 // etcd. Its log has requests of the v2 kind, which that one dies on unless a snapshot
 // covers them: Theseus makes one when it raises the storage.
 func TestOnward(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, minor := range []string{"3.4", "3.5", "3.6"} {
 		t.Run(minor, func(t *testing.T) {
@@ -241,6 +244,7 @@ func same(t *testing.T, what string, want, got facts) {
 // TestOneOfThree replaces one member of a real cluster on its directory, writes
 // through every member, compares hashes, and gives the directory back.
 func TestOneOfThree(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, minor := range minors {
 		t.Run(minor, func(t *testing.T) {

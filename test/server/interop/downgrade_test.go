@@ -138,6 +138,7 @@ func replace(t *testing.T, m *cluster.Member, b cluster.Binary) {
 // or several, and gives its directories to the real etcd of that version, one by
 // one; and takes them over again at the end.
 func TestWayBack(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, tt := range []struct {
 		name  string
@@ -233,6 +234,7 @@ func lower(t *testing.T, c *cluster.Cluster, cli *clientv3.Client, step string) 
 // TestDowngradeCancel: a downgrade that is ended before anybody follows it leads back
 // up, from however far down.
 func TestDowngradeCancel(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, target := range cells(t, "3.6", "3.4") {
 		t.Run(target, func(t *testing.T) {

@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // TestLateFounder: two members of Theseus found a cluster without the third, an etcd 3.7 that
 // comes much later. Until then the cluster is of 3.0, and its members publish themselves in a
 // form that every old server knows, and that one dies of: it begins behind that.
 func TestLateFounder(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, restarted := range []bool{false, true} {
 		t.Run(map[bool]string{false: "as they are", true: "after their restart"}[restarted], func(t *testing.T) {

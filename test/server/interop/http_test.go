@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/compat"
@@ -79,11 +80,18 @@ func httpTranscript(t *testing.T, b cluster.Binary) []string {
 	return lines
 }
 
+// anyPatch compares texts without the patch release of 3.7, in which etcd may be ahead.
+var anyPatch = cmpopts.AcyclicTransformer("anyPatch", func(text string) string {
+	return patchRelease.ReplaceAllString(text, "3.7.x")
+})
+
+var patchRelease = regexp.MustCompile(`\b3\.7\.[1-9]\d*\b`)
+
 // TestSameHTTP compares status, headers and bodies of the client port.
 func TestSameHTTP(t *testing.T) {
 	want := httpTranscript(t, cluster.Etcd(t, "3.7"))
 	got := httpTranscript(t, cluster.Theseus(t))
-	if diff := cmp.Diff(want, got); diff != "" {
+	if diff := cmp.Diff(want, got, anyPatch); diff != "" {
 		t.Fatalf("HTTP differs (-etcd 3.7 +theseus):\n%s", diff)
 	}
 	rows := []compat.Row{

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // TestJoinsIdle adds members of etcd to a cluster that Theseus leads and nobody writes
@@ -11,6 +12,7 @@ import (
 // snapshot as applied, so among its own it refuses its own proposals from then on, never
 // publishes itself, and never serves.
 func TestJoinsIdle(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, minor := range []string{"3.6", "3.7"} {
 		t.Run(minor, func(t *testing.T) {

@@ -138,6 +138,7 @@ func wellKnown(t *testing.T, minor int) map[string][]string {
 // TestSameMessages holds etcd and ours to the list of messages that operators look for. Ours
 // writes its first member's log as JSON, and those of the others for people.
 func TestSameMessages(t *testing.T) {
+	tier.Need(t, tier.Long)
 	minors := []string{"", "3.7"}
 	if tier.Runs(tier.Long) {
 		minors = []string{"", "3.5", "3.6", "3.7"}

@@ -16,6 +16,7 @@ import (
 	"theseus/internal/base/promtext"
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/compat"
+	"theseus/test/harness/tier"
 )
 
 // moved reads a page of metrics: each family by name and type, and whether anything of it
@@ -90,6 +91,7 @@ func work(t *testing.T, b cluster.Binary) map[string]bool {
 // TestSameMetrics: every metric and every call of etcd 3.4 to 3.7 is there after the same
 // work, and each metric has moved where etcd's has.
 func TestSameMetrics(t *testing.T) {
+	tier.Need(t, tier.Long)
 	// What moves by chance, or by what only etcd's way of working has.
 	chance := []string{"etcd_server_slow_apply_total", "etcd_server_slow_read_indexes_total", "etcd_server_heartbeat_send_failures_total", "etcd_server_proposals_pending"}
 	ours := work(t, cluster.Theseus(t))

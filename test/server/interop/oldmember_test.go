@@ -9,6 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // fill writes enough for a member that joins to be some time behind.
@@ -55,6 +56,7 @@ func published(t *testing.T, c *cluster.Cluster, want int) {
 // first member is Theseus, by a Theseus that has all of the log before it: what that one
 // proposes, the etcd 3.4 that it has not heard of yet can apply.
 func TestOldMemberOutlivesJoin(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	etcd, ours := cluster.Etcd(t, "3.4"), cluster.Theseus(t)
 	c := cluster.New(t, cluster.Options{Binaries: []cluster.Binary{etcd}})
@@ -78,6 +80,7 @@ func TestOldMemberOutlivesJoin(t *testing.T) {
 // TestOldMemberOutlivesRestart: a member of etcd 3.4 was removed and is back as a new one;
 // another member restarts as Theseus from a snapshot that is older than that.
 func TestOldMemberOutlivesRestart(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	etcd, ours := cluster.Etcd(t, "3.4"), cluster.Theseus(t)
 	c := cluster.New(t, cluster.Options{Binaries: []cluster.Binary{ours, etcd, etcd}, Args: []string{"--snapshot-count", "500"}})
@@ -106,6 +109,7 @@ func TestOldMemberOutlivesRestart(t *testing.T) {
 // TestOldMemberJoinsAfterDowngrade: a cluster of Theseus was founded at 3.7, so its log
 // begins with what 3.4 cannot apply. Lowered to 3.4, it takes a new and empty 3.4 in.
 func TestOldMemberJoinsAfterDowngrade(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	etcd := cluster.Etcd(t, "3.4")
 	c := cluster.New(t, cluster.Options{Size: 2})

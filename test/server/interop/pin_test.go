@@ -14,6 +14,7 @@ import (
 	pins "theseus/internal/etcd/version"
 	"theseus/internal/ops/client/connect"
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // TestPinSurvivesLeaseCleanUp revokes every listed lease at etcd and at Theseus, and the pin's
@@ -60,6 +61,7 @@ func TestPinSurvivesLeaseCleanUp(t *testing.T) {
 
 // TestTimedPinExpires lets the pin run out at a Theseus that was started after the grant.
 func TestTimedPinExpires(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	ours := cluster.Theseus(t)
 	c := cluster.New(t, cluster.Options{Binary: cluster.Etcd(t, "3.4")})

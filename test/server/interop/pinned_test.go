@@ -24,6 +24,7 @@ import (
 // TestPinnedAuthorization makes the same calls without a valid login before and after a pinned
 // migration. etcd 3.4.23 and 3.5.9 serve many of them, and the latest 3.5 serves few.
 func TestPinnedAuthorization(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, c := range []struct {
 		release string

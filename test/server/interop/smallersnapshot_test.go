@@ -15,6 +15,7 @@ import (
 // A member misses 24 MB of entries that hardly change the store, and returns on a slow link.
 // All of them are in the leader's log.
 func TestCatchUpBySmallerSnapshot(t *testing.T) {
+	tier.Need(t, tier.Long)
 	ours := cluster.Theseus(t)
 	for _, binary := range []cluster.Binary{ours, cluster.Etcd(t, "3.7")} {
 		t.Run(binary.Name, func(t *testing.T) {

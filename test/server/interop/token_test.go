@@ -17,6 +17,7 @@ import (
 // TestTokenAcrossMembers logs in at each member of a mixed cluster and uses the token at
 // all of them. etcd changed the index in its tokens after 3.5.2.
 func TestTokenAcrossMembers(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	releases := []string{"3.4", "3.7"}
 	if tier.Runs(tier.Long) {
@@ -50,6 +51,7 @@ func TestTokenAcrossMembers(t *testing.T) {
 // TestTokenBesideBothKindsOfEtcd has two etcd members that refuse each other's tokens. Both
 // accept those of Theseus, and Theseus accepts those of both.
 func TestTokenBesideBothKindsOfEtcd(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	before, after := cluster.Etcd(t, "3.4"), cluster.Etcd(t, "3.5")
 	c := cluster.New(t, cluster.Options{Size: 3, Binary: before, Args: cheapPasswords(before)})

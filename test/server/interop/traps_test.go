@@ -75,6 +75,7 @@ func TestTrapFailingTxn(t *testing.T) {
 // TestTrapTombstones: compaction at exactly a delete, restart of all, and again one
 // revision on; with another key left and with none (traps 2 and 3).
 func TestTrapTombstones(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, minor := range cells(t, "3.3", "3.4", "3.5", "3.6", "3.7") {
 		t.Run(minor, func(t *testing.T) {
@@ -169,6 +170,7 @@ func hashAt(t *testing.T, c *cluster.Cluster, rev int64) {
 // TestTrapEveryRequest makes every request there is at Theseus while its two fellows are
 // old: they must live and agree.
 func TestTrapEveryRequest(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, minor := range cells(t, "3.3", "3.4", "3.5", "3.6") {
 		t.Run(minor, func(t *testing.T) {
@@ -227,6 +229,7 @@ func TestTrapEveryRequest(t *testing.T) {
 // TestTrapReads: linearizable reads at every member and through all, while leadership
 // moves; none may be stale, hang, or end a member.
 func TestTrapReads(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, minor := range cells(t, "3.3", "3.4", "3.5", "3.6", "3.7") {
 		t.Run(minor, func(t *testing.T) {
@@ -294,6 +297,7 @@ func TestTrapReads(t *testing.T) {
 // TestTrapRestarts restarts Theseus many times beside two etcd, which must never be told
 // that they were removed.
 func TestTrapRestarts(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	times := 10
 	if tier.Runs(tier.Long) {
@@ -321,6 +325,7 @@ func TestTrapRestarts(t *testing.T) {
 // TestTrapQuota: one member is full before the others; all must refuse writes, and all
 // take them again.
 func TestTrapQuota(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, minor := range cells(t, "3.4", "3.7") {
 		t.Run(minor, func(t *testing.T) {
@@ -381,6 +386,7 @@ func TestTrapQuota(t *testing.T) {
 // make; members added through either are known to both; one that was removed stops by
 // itself, again and again, and its address can be used once more.
 func TestTrapIDs(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, minor := range cells(t, "3.3", "3.5", "3.7") {
 		t.Run(minor, func(t *testing.T) {

@@ -8,12 +8,14 @@ import (
 	"testing"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // TestTrapManyURLs: members that have several peer URLs, given in no order, some of
 // them IPv6, are one cluster under the ids that the sorted URLs make, whoever runs on
 // which directory. A cluster id that differed would keep them apart.
 func TestTrapManyURLs(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, minor := range cells(t, "3.3", "3.4", "3.5", "3.6", "3.7") {
 		t.Run(minor, func(t *testing.T) {

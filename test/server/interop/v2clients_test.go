@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 const v2GoSays = `leader m1
@@ -35,6 +36,7 @@ guest refused
 
 // TestV2Clients runs programs with etcd's v2 Go client and with Debian's python3-etcd.
 func TestV2Clients(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	cluster.Etcd(t, "3.5") // its module has the client
 	sources, module := filepath.Join(cluster.Root(), "test/server/interop/testdata/v2client"), filepath.Join(cluster.Root(), "test/harness/peers/v35")

@@ -269,6 +269,7 @@ func TestV2StaysOff(t *testing.T) {
 // TestV2FirstUse starts to use v2 in a cluster of the newest version, removes the data again, and
 // gives a directory to etcd 3.7, which any v2 entry would crash.
 func TestV2FirstUse(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	etcd := cluster.Etcd(t, "3.7")
 	c := v2Cluster(t, cluster.Options{Size: 3, MemberOf: func(int) []string { return []string{"--enable-v2", "--bcrypt-cost", "4"} }})

@@ -13,11 +13,13 @@ import (
 	"testing"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // TestToolsNameTheCause runs every tool against a member that wants a client certificate and
 // a login, without one or the other.
 func TestToolsNameTheCause(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	a, dir := cluster.NewAuthority(t), t.TempDir()
 	m := secureMember(t, a)

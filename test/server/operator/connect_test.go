@@ -20,6 +20,7 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/upgrade/rollout"
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 const rootPassword = "hunter2"
@@ -182,6 +183,7 @@ func (v invocation) checkConsole(t *testing.T) {
 // TestConnect runs each command against a member with TLS and authentication, beside an
 // endpoint that is down.
 func TestConnect(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	p := startProtected(t)
 	both := p.up + "," + p.down
@@ -237,6 +239,7 @@ func TestConnect(t *testing.T) {
 
 // TestBackupFromInventory restores single keys with nothing but an inventory.
 func TestBackupFromInventory(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	p := startProtected(t)
 	v := invocation{p, nil, "-f " + p.inventory}

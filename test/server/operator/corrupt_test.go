@@ -21,6 +21,7 @@ import (
 
 	"theseus/internal/base/promtext"
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // rightValue is a value that stands in the file as it is, so that a test can flip it.
@@ -76,6 +77,7 @@ func (w *writer) run(cli *clientv3.Client) {
 // one member, says so, and repairs it, while the cluster takes writes. Only where the operator
 // asked for etcd's check there is etcd's alarm as well, until the member is repaired.
 func TestFlippedByteIsRepaired(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, who := range []string{"follower", "leader", "alarmed", "beside etcd 3.5", "beside etcd 3.7"} {
 		t.Run(who, func(t *testing.T) {
@@ -254,6 +256,7 @@ func equal(t *testing.T, c *cluster.Cluster) {
 // in a mixed cluster under load, with etcd or with Theseus as leader: silent, and the
 // hashes are really compared.
 func TestCompactionHashesAgreeWithEtcd(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, minor := range []string{"3.5", "3.6", "3.7"} {
 		t.Run(minor, func(t *testing.T) {
@@ -362,6 +365,7 @@ func hashesCompared(m *cluster.Member) error {
 // every revision near an edge, also where etcd answers out of its memory of compactions,
 // and again after a restart, when nobody remembers.
 func TestHashKVEdges(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, minor := range []string{"3.5", "3.6", "3.7"} {
 		t.Run(minor, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // stopped makes a directory with some history and returns it.
@@ -59,6 +60,7 @@ func used(b []byte) int {
 // TestDamageIsRefusedByName: whatever is wrong with a directory, the server names
 // the file and what to do, and leaves every byte as it is.
 func TestDamageIsRefusedByName(t *testing.T) {
+	tier.Need(t, tier.Long)
 	tests := []struct {
 		name   string
 		damage func(t *testing.T, dir string)

@@ -9,9 +9,11 @@ import (
 
 	"theseus/internal/base/lists"
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 func TestDefragDisarmsOnlyNoSpaceAndOnlyAfterSuccess(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 3, Binary: cluster.Etcd(t, "3.5")})
 	m := c.Members[c.Leader()]

@@ -22,6 +22,7 @@ import (
 	"theseus/internal/ops/upgrade/rollout"
 	"theseus/internal/storage/storehash"
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // largeEtcd is three etcd 3.5 members whose stores are too large to be asked for a hash.
@@ -136,6 +137,7 @@ func (l largeEtcd) hashFindings() (all []string) {
 // TestLargeEtcdIsNotAskedToHash_tools: check and backup compare all members by their snapshots, and
 // find one that differs.
 func TestLargeEtcdIsNotAskedToHash_tools(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	l := newLargeEtcd(t)
 	if found := l.hashFindings(); len(found) > 0 || l.cost() != 3 {
@@ -157,6 +159,7 @@ func TestLargeEtcdIsNotAskedToHash_tools(t *testing.T) {
 // TestLargeEtcdIsNotAskedToHash_gates: the checks between the steps of an upgrade read each member
 // once, and one more for a swapped member, which is found if it differs.
 func TestLargeEtcdIsNotAskedToHash_gates(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, damaged := range []bool{false, true} {
 		l := newLargeEtcd(t)
@@ -225,6 +228,7 @@ func (c compacting) Digest(ctx context.Context, name string) (*storehash.Digest,
 
 // TestLargeEtcd_compactions: a compaction between two snapshots does not hide a member that differs.
 func TestLargeEtcd_compactions(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	l := newLargeEtcd(t)
 	l.restart(l.Members[0].Binary, true)
@@ -259,6 +263,7 @@ func TestLargeEtcd_compactions(t *testing.T) {
 // also with the initial check that kubeadm enables. It still finds its own damage, by the hashes
 // of compactions or by the periodic check, and repairs it.
 func TestLargeEtcdIsNotAskedToHash_member(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Run("compactions", func(t *testing.T) {
 		t.Parallel()
 		l := newLargeEtcd(t)

@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 const forceFlag = "--force-new-cluster"
@@ -47,6 +48,7 @@ func restartWith(m *cluster.Member, args ...string) {
 
 // TestForceIsRefused restarts a member of a healthy cluster with the flag.
 func TestForceIsRefused(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	eachMix(t, func(t *testing.T, c *cluster.Cluster) {
 		m := c.Members[0]
@@ -71,6 +73,7 @@ func TestForceIsRefused(t *testing.T) {
 // TestForceInEveryUnit is a rolling restart that goes on although no member becomes ready, over
 // peer TLS. Then the flag comes from the environment, and from a file.
 func TestForceInEveryUnit(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := cluster.Prepare(t, cluster.Options{Size: 3, Args: []string{"--peer-auto-tls"}})
 	var initial []string
@@ -111,6 +114,7 @@ func TestForceInEveryUnit(t *testing.T) {
 // TestRecoveryByForce recovers from one survivor at a new peer URL. Both other members rejoin at
 // once: one was wiped while it was down, the other after it had learned of its removal.
 func TestRecoveryByForce(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 3})
 	published(t, c)
@@ -172,6 +176,7 @@ func wantRemoved(t *testing.T, m *cluster.Member) {
 
 // TestRemovedMemberAsksEtcd: etcd peers report a removal too, and take a wiped member back.
 func TestRemovedMemberAsksEtcd(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	e := cluster.Etcd(t, "3.5")
 	c := cluster.New(t, cluster.Options{Binaries: []cluster.Binary{cluster.Theseus(t), e, e}})
@@ -221,6 +226,7 @@ func TestForceOnWipedMember(t *testing.T) {
 // TestPeersOfAnotherCluster restores two of three members as a new cluster, over their old birth
 // records. The third neither serves its old data nor, once wiped, joins them.
 func TestPeersOfAnotherCluster(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 3})
 	published(t, c)
@@ -257,6 +263,7 @@ func TestPeersOfAnotherCluster(t *testing.T) {
 // mistake in `member add`, does not stop the member that has the data. One that takes the place of
 // a member that did join does.
 func TestOnlyPeerIsOfAnotherCluster(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	t.Run("never joined", func(t *testing.T) {
 		c, other := cluster.New(t, cluster.Options{}), cluster.New(t, cluster.Options{})

@@ -154,6 +154,7 @@ func hashesAgree(t *testing.T, c *cluster.Cluster) {
 // TestWipedMemberIsHeld: etcd panics with "tocommit is out of range" here, at every
 // restart, or exits.
 func TestWipedMemberIsHeld(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, state := range []string{"existing", "new"} {
 		t.Run(state, func(t *testing.T) {
@@ -264,6 +265,7 @@ func published(t *testing.T, c *cluster.Cluster) {
 // TestTwoOfThreeWiped: in etcd the two found a second history next to the third's, all
 // three healthy and for ever different.
 func TestTwoOfThreeWiped(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	b := cluster.Theseus(t)
 	c := cluster.New(t, cluster.Options{Binaries: []cluster.Binary{b, b, b}})
@@ -292,6 +294,7 @@ func TestTwoOfThreeWiped(t *testing.T) {
 // TestTwoOfThreeWipedWithoutRecords: even without a record nothing is founded while the
 // third cannot be asked.
 func TestTwoOfThreeWipedWithoutRecords(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 3, Args: []string{"--birth-record", ""}})
 	put(t, c, "k")
@@ -312,6 +315,7 @@ func TestTwoOfThreeWipedWithoutRecords(t *testing.T) {
 
 // TestAllWiped: etcd serves an empty cluster of the same id, healthy after half a second.
 func TestAllWiped(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	b := cluster.Theseus(t)
 	c := cluster.New(t, cluster.Options{Binaries: []cluster.Binary{b, b, b}})
@@ -363,6 +367,7 @@ func TestFoundingWaits(t *testing.T) {
 // TestFoundingWithoutOne: two of three found the cluster after a while, and the third joins it
 // when it comes, also with the data of an older one: that is refused, not mixed in.
 func TestFoundingWithoutOne(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := cluster.Prepare(t, cluster.Options{Size: 3, Args: []string{"--birth-wait", "1s"}})
 	for _, m := range c.Members[:2] {
@@ -394,6 +399,7 @@ func TestFoundingWithoutOne(t *testing.T) {
 
 // TestReplacement: a wiped member comes back by itself.
 func TestReplacement(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	eachMix(t, func(t *testing.T, c *cluster.Cluster) {
 		m := c.Members[0]
@@ -408,6 +414,7 @@ func TestReplacement(t *testing.T) {
 
 // TestReplacedStandbyGetsNoVote: a wiped learner comes back by itself, as a learner.
 func TestReplacedStandbyGetsNoVote(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Args: []string{"--max-learners=2", "--on-data-loss=replace"}})
 	m := c.Join(cluster.Theseus(t), true)
@@ -494,6 +501,7 @@ func replaced(t *testing.T, c *cluster.Cluster, m *cluster.Member, old uint64) {
 
 // TestReplacementKilled kills the member at each step of its replacement.
 func TestReplacementKilled(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, after := range []string{"replacing this member", "removed the old member", "added this member as a learner", "starting local member", "waiting to be promoted"} {
 		t.Run(after, func(t *testing.T) {
@@ -525,6 +533,7 @@ func TestReplacementKilled(t *testing.T) {
 
 // TestReplacementNeedsQuorum: nothing is removed while the others could not decide it.
 func TestReplacementNeedsQuorum(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 3})
 	published(t, c)
@@ -541,6 +550,7 @@ func TestReplacementNeedsQuorum(t *testing.T) {
 
 // TestLossMayExit: who wants etcd's way has it.
 func TestLossMayExit(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 3, Args: []string{"--on-data-loss", "exit"}})
 	published(t, c)
@@ -553,6 +563,7 @@ func TestLossMayExit(t *testing.T) {
 // TestRemovalAsksTheMembers: a member that is stuck still has its connections. etcd counts
 // those, removes a good member, and is left without a quorum.
 func TestRemovalAsksTheMembers(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 3})
 	put(t, c, "k")
@@ -575,6 +586,7 @@ func TestRemovalAsksTheMembers(t *testing.T) {
 
 // TestAdditionBesideOneDown: four members of which one is down let a learner in, three do not.
 func TestAdditionBesideOneDown(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for size, added := range map[int]bool{3: false, 4: true} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
@@ -623,6 +635,7 @@ func connectedLongEnough(t *testing.T, c *cluster.Cluster, lead int) {
 
 // TestReplacementTLS replaces a member where both ports want certificates.
 func TestReplacementTLS(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	a := cluster.NewAuthority(t)
 	c := cluster.Prepare(t, cluster.Options{Size: 3, Scheme: "https"})
@@ -699,6 +712,7 @@ func TestReplacementKnowsLearners(t *testing.T) {
 
 // TestReplacementUnderAuth: a member has no user, so root does the part that needs one.
 func TestReplacementUnderAuth(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 3})
 	put(t, c, "k")

@@ -142,6 +142,7 @@ func crowdOfLists(t *testing.T, m *cluster.Member, keys int) {
 // TestCatchUpFromSegments: a follower, ours or etcd, that has missed more than the leader holds in
 // memory, and more than --max-wals keeps, needs no snapshot.
 func TestCatchUpFromSegments(t *testing.T) {
+	tier.Need(t, tier.Long)
 	for _, b := range []cluster.Binary{cluster.Theseus(t), cluster.Etcd(t, "3.5")} {
 		t.Run(b.Name, func(t *testing.T) {
 			if b.Name == "3.5" {
@@ -176,6 +177,7 @@ func TestCatchUpFromSegments(t *testing.T) {
 // TestLeasesAreInherited: of more leases than a new leader takes over at once, all can be renewed
 // right away, in a row on one stream at any member, and all have a clock though nobody asks for them.
 func TestLeasesAreInherited(t *testing.T) {
+	tier.Need(t, tier.Long)
 	const leases = 2500
 	c := cluster.New(t, cluster.Options{Size: 3})
 	lead(t, c, c.Members[0])

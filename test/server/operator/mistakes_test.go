@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // run starts the server with flags that must end it by themselves, and returns
@@ -149,6 +150,7 @@ func TestSecondServerOnOneDirectory(t *testing.T) {
 
 // TestDataOfOtherMember: a WAL of one member with the db of another is refused.
 func TestDataOfOtherMember(t *testing.T) {
+	tier.Need(t, tier.Long)
 	a, b := cluster.New(t, cluster.Options{}), cluster.New(t, cluster.Options{})
 	for i, c := range []*cluster.Cluster{a, b} {
 		for range 3 + 40*i {

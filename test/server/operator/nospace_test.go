@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // fill writes until the quota refuses it.
@@ -49,6 +50,7 @@ func waitAlarm(t *testing.T, m *cluster.Member) {
 // TestUnderTheAlarm: a full member takes what makes room or takes none, and refuses the
 // same as etcd's does, by the same words.
 func TestUnderTheAlarm(t *testing.T) {
+	tier.Need(t, tier.Long)
 	del, get, put := clientv3.OpDelete("a"), clientv3.OpGet("b"), clientv3.OpPut("b", "")
 	is := clientv3.Compare(clientv3.Version("b"), ">", 0)
 	txn := func(then, or clientv3.Op) func(context.Context, *clientv3.Client) error {
@@ -169,6 +171,7 @@ func TestUnderTheAlarm(t *testing.T) {
 // TestRoomAgain: once there is room below the quota again a cluster takes writes, without
 // a command, and its members hold the same.
 func TestRoomAgain(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
@@ -214,6 +217,7 @@ func TestRoomAgain(t *testing.T) {
 // TestRoomBesideEtcd: while members run etcd the alarm is theirs who operate it, and the log
 // says so.
 func TestRoomBesideEtcd(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	etcd := cluster.Etcd(t, "3.7")
 	c := cluster.New(t, cluster.Options{Binaries: []cluster.Binary{cluster.Theseus(t), etcd, etcd}, MemberOf: func(i int) []string {

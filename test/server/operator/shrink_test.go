@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // fullCluster returns three members, of which the first runs Theseus and has used up its quota.
@@ -78,6 +79,7 @@ func keepTrying(t *testing.T, try func(context.Context) error) (stop func()) {
 // TestShrinkingAtTheQuota: among Theseus members, transactions that make room pass the alarm, and
 // no other write gets in with them. A member that is down meanwhile may come back as etcd.
 func TestShrinkingAtTheQuota(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c, cli := fullCluster(t, cluster.Theseus(t))
 	roomy := c.Client(1)
@@ -119,6 +121,7 @@ func TestShrinkingAtTheQuota(t *testing.T) {
 
 // TestNoShrinkingBesideEtcd: the alarm blocks every put, as it does at the etcd members.
 func TestNoShrinkingBesideEtcd(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c, cli := fullCluster(t, cluster.Etcd(t, "3.5"))
 	for _, ops := range shrinkingTxns(0) {

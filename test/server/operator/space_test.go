@@ -10,11 +10,13 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // TestFullDatabaseIsFreedAtOnce: what every handbook says to do about NOSPACE, back to back.
 // Each step must have had its effect when it returns, or the next does nothing.
 func TestFullDatabaseIsFreedAtOnce(t *testing.T) {
+	tier.Need(t, tier.Long)
 	for _, b := range []cluster.Binary{cluster.Etcd(t, "3.7"), cluster.Theseus(t)} {
 		t.Run(b.Name, func(t *testing.T) {
 			c := cluster.New(t, cluster.Options{Binary: b, Args: []string{"--quota-backend-bytes=8388608"}})

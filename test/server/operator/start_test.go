@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 func check(t *testing.T, err error) {
@@ -115,6 +116,7 @@ func (s restoreScene) wantKey(t *testing.T, key string) {
 }
 
 func TestRestoreBesideOldWAL(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		s := newRestoreScene(t, size)
@@ -141,6 +143,7 @@ func TestRestoreBesideOldWAL(t *testing.T) {
 
 // TestRestoreTwice uses a WAL that begins with the same bytes as that of the second restore.
 func TestRestoreTwice(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	s := newRestoreScene(t, 1)
 	tool, inner := []string{s.m.Binary.Path, "offline"}, filepath.Join(s.m.Dir, "member", "wal")

@@ -12,12 +12,14 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // TestStopFailsNoRequest stops each member of three in turn, the leader too, while
 // a client with all endpoints puts and gets and a watch and a lease are open: no
 // request may fail that another member could have served.
 func TestStopFailsNoRequest(t *testing.T) {
+	tier.Need(t, tier.Long)
 	c := cluster.New(t, cluster.Options{Size: 3})
 	cli := c.Client()
 	ctx, cancel := context.WithCancel(context.Background())

@@ -8,7 +8,6 @@
 // A step is a verb from steps_test.go, followed by members and other arguments. Lines with # are comments, and these
 // lines describe the procedure:
 //
-//	sample          CI runs it too
 //	beyond          no control needs to pass
 //	exception TEXT  this build differs on purpose; TEXT begins its row in docs/reference/exceptions.md
 //	control VERSION this release is a control too, because the last one has the exception already

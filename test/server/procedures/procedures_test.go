@@ -32,9 +32,6 @@ func TestProcedures(t *testing.T) {
 	tier.Need(t, tier.Long)
 	controls := controls(t)
 	for _, p := range load(t) {
-		if !p.sample && !tier.Runs(tier.Long) {
-			continue
-		}
 		t.Run(p.name, func(t *testing.T) {
 			t.Parallel()
 			own, best := compare(t, p, controls)
@@ -154,15 +151,11 @@ type server struct {
 	binary cluster.Binary
 }
 
-// controls leaves the last release out of the sample, because it has to be built.
+// controls returns real etcd and the last release.
 func controls(t *testing.T) []server {
-	all := []server{{"etcd " + *etcdRelease, cluster.Etcd(t, *etcdRelease)}}
-	if tier.Runs(tier.Long) {
-		releases := cluster.OwnReleases(t)
-		last := releases[len(releases)-1]
-		all = append(all, server{"Theseus " + last.String(), cluster.Release(t, last)})
-	}
-	return all
+	releases := cluster.OwnReleases(t)
+	last := releases[len(releases)-1]
+	return []server{{"etcd " + *etcdRelease, cluster.Etcd(t, *etcdRelease)}, {"Theseus " + last.String(), cluster.Release(t, last)}}
 }
 
 // compare runs a procedure on this build and on the controls at once.

@@ -13,11 +13,11 @@ import (
 var memberNames = []string{"m1", "m2", "m3"}
 
 type procedure struct {
-	name           string
-	steps          []step
-	sample, beyond bool
-	exception      string
-	control        version.Version // zero without one
+	name      string
+	steps     []step
+	beyond    bool
+	exception string
+	control   version.Version // zero without one
 }
 
 type step struct {
@@ -52,8 +52,6 @@ func parse(t *testing.T, name, text string) procedure {
 		line, theseusOnly := strings.CutPrefix(strings.TrimSpace(line), "theseus ")
 		switch verb, rest, _ := strings.Cut(line, " "); verb {
 		case "", "#":
-		case "sample":
-			p.sample = true
 		case "beyond":
 			p.beyond = true
 		case "exception":

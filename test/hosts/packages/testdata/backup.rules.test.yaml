@@ -1,5 +1,5 @@
 # Unit tests of the backup alerts, for `promtool test rules`.
-rule_files: [../../../packaging/prometheus/backup.rules.yaml]
+rule_files: [../../../../packaging/prometheus/backup.rules.yaml]
 tests:
   - name: one process dies, one disappears, one moves to another address, and one of two archives stops
     interval: 1m

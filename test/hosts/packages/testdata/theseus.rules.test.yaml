@@ -1,5 +1,5 @@
 # Unit tests of the certificate, standby and network alerts, for `promtool test rules`. The clock starts at 0.
-rule_files: [../../../packaging/prometheus/theseus.rules.yaml]
+rule_files: [../../../../packaging/prometheus/theseus.rules.yaml]
 tests:
   - name: certificates with 30 days, 10 days and one day left, an expired one, and one that is replaced
     interval: 1m
