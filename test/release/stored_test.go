@@ -22,13 +22,13 @@ import (
 )
 
 // TestStored opens, with the current binary, what record.sh made each release write. Beyond the data, the journal and
-// the archive, CI checks each format as its first release and as the last release wrote it.
+// the archive, CI checks each format only as its first release wrote it.
 func TestStored(t *testing.T) {
 	for _, release := range released(t) {
 		t.Run(release.String(), func(t *testing.T) {
 			since := func(minor int) bool {
 				first := version.V(0, minor, 0)
-				return release.AtLeast(first) && (release == first || release == released(t)[0] || tier.Runs(tier.Long))
+				return release.AtLeast(first) && (release == first || tier.Runs(tier.Long))
 			}
 			dir := t.TempDir()
 			reserveRecordedAddresses(t)

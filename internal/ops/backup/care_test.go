@@ -20,12 +20,14 @@ import (
 	"theseus/internal/ops/backup/retention"
 	"theseus/internal/ops/objectstore"
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // TestCare has Run take many full backups, remove those that nothing needs, and prove what is
 // left, while every revision can still be brought back; and each metric that the alerts ask
 // for is there.
 func TestCare(t *testing.T) {
+	short.SkipSlow(t)
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 1, Binary: cluster.Etcd(t, "3.5")})
 	url, metrics := "dir:"+t.TempDir(), prometheus.NewRegistry()

@@ -13,6 +13,7 @@ import (
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/judge/lineage"
 	"theseus/internal/ops/objectstore"
+	"theseus/test/harness/short"
 )
 
 // wipeMember stops Run, and starts the member empty with the same settings.
@@ -62,6 +63,7 @@ type wipeCase struct {
 }
 
 func TestEmptiedClusterIsNotTheLatestState(t *testing.T) {
+	short.SkipSlow(t)
 	for name, c := range map[string]wipeCase{
 		"still empty":                     {true, 5, 5, 0},
 		"all keys in the log":             {true, 0, 10, 2},

@@ -17,6 +17,7 @@ import (
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/commands/backupcmd"
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // rewrite overwrites one key n times with 100 kB, and returns the last revision.
@@ -41,6 +42,7 @@ func startRestored(t *testing.T, url string, o cluster.Options) *clientv3.Client
 }
 
 func TestRestoreStaysBelowTheQuota(t *testing.T) {
+	short.SkipSlow(t)
 	t.Parallel()
 	o := cluster.Options{Binary: cluster.Etcd(t, "3.6"), Args: []string{"--quota-backend-bytes", "6000000"}}
 	c := cluster.New(t, o)

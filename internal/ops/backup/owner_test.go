@@ -13,7 +13,6 @@ import (
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/commands/backupcmd"
 	"theseus/test/harness/cluster"
-	"theseus/test/harness/short"
 	"theseus/test/harness/tier"
 )
 
@@ -65,7 +64,7 @@ func TestTakeIsCurrent(t *testing.T) {
 
 // TestOneClusterPerName follows a name through a second cluster and through restores.
 func TestOneClusterPerName(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	o := cluster.Options{Size: 1, Binary: cluster.Etcd(t, "3.5")}
 	first, second := cluster.New(t, o), cluster.New(t, o)

@@ -6,9 +6,11 @@ import (
 
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/lookup"
+	"theseus/test/harness/short"
 )
 
 func TestOnlyRecentDeletionsMakeAnUndeleteIncomplete(t *testing.T) {
+	short.SkipSlow(t)
 	for pause, recent := range map[time.Duration]bool{time.Minute: true, 2 * time.Hour: false} {
 		onSite(t, func(s *site) {
 			ctx := s.t.Context()

@@ -16,9 +16,11 @@ import (
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 func TestARestoreRaisesTheRevisionAndKeepsThePin(t *testing.T) {
+	short.SkipSlow(t)
 	t.Parallel()
 	ctx, ok := t.Context(), okay(t)
 	old := cluster.New(t, cluster.Options{Binary: cluster.Etcd(t, "3.5")})

@@ -9,11 +9,11 @@ import (
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/status"
 	"theseus/test/harness/cluster"
-	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 func TestSupersededClusterReturns(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	o := cluster.Options{Size: 1, Binary: cluster.Etcd(t, "3.5")}
 	old := cluster.New(t, o)

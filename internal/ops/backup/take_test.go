@@ -26,6 +26,7 @@ import (
 	"theseus/internal/storage/vfs/vfstest"
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // fill writes keys, overwrites, deletes and compacts, so that an image has all there is.
@@ -405,7 +406,7 @@ func TestVerifyFinds(t *testing.T) {
 // TestTakeWithoutOne takes a backup while a member is down: the others prove it, and the
 // manifest says who did not.
 func TestTakeWithoutOne(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 3, Binary: cluster.Theseus(t)})
 	fill(t, c.Client())

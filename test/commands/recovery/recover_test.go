@@ -68,7 +68,7 @@ func (s setup) run(c *clusterops.Cluster, args ...string) {
 }
 
 var setups = []setup{
-	{killed: true},
+	{killed: true, full: true},
 	{docker: true, full: true},
 	{etcd: "3.5", secure: true},
 	{docker: true, killed: true, full: true},

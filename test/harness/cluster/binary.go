@@ -63,6 +63,9 @@ var buildOnce = sync.OnceValues(func() (string, error) {
 func Theseus(t testing.TB) Binary {
 	t.Helper()
 	if path := os.Getenv("THESEUS_BINARY"); path != "" {
+		if _, err := os.Stat(path); err != nil { // this also ties a cached result of the test to that file
+			t.Fatal(err)
+		}
 		return Binary{Name: "theseus", Path: path, Args: []string{"serve"}}
 	}
 	out, err := buildOnce()

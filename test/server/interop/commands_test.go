@@ -14,6 +14,7 @@ import (
 	"theseus/internal/ops/data/offline"
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/compat"
+	"theseus/test/harness/tier"
 )
 
 // otherwise are the commands, and the flags of some, that are not the same here.
@@ -45,6 +46,7 @@ var otherwise = map[string]compat.Row{
 // TestCommands asks the real etcdctl and etcdutl of every version for their commands and
 // flags, finds each in ours, and writes down how it is here.
 func TestCommands(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	flags := map[string]map[string]bool{} // by program and command; "" is what all commands have
 	for _, x := range []struct{ program, minor string }{

@@ -144,6 +144,7 @@ var minors = []string{"3.4", "3.5", "3.6", "3.7"}
 // TestDirectoryThereAndBack: a directory that real etcd wrote is opened by
 // Theseus with everything in it, written to, and opened by the real etcd again.
 func TestDirectoryThereAndBack(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	for _, minor := range minors {
 		t.Run(minor, func(t *testing.T) {

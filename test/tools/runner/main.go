@@ -48,7 +48,11 @@ func main() {
 
 func goTest(args []string) error {
 	args, cases := splitCases(args)
-	defaults := []string{"test", "-json", "-vet", "off", "-count", "1", "-timeout", "1h"}
+	defaults := []string{"test", "-json", "-vet", "off", "-timeout", "1h"}
+	// Go's cache of results does not notice a change of etcd or Docker, which the short tests do without.
+	if !slices.Contains(args, "-short") {
+		defaults = append(defaults, "-count", "1")
+	}
 	if len(cases) > 0 {
 		defaults = append(defaults, "-run", runPattern(cases))
 	}

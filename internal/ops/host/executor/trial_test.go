@@ -13,6 +13,7 @@ import (
 
 	"theseus/internal/ops/host/launch"
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/short"
 )
 
 // definedAs is a stopped member with a definition.
@@ -93,6 +94,7 @@ func TestStartNeedsTheArchitectureInTheDefinition(t *testing.T) {
 }
 
 func TestTrialRunsAsTheMembersUser(t *testing.T) {
+	short.SkipSlow(t)
 	needRoot(t)
 	t.Setenv("SECRET", "the operator's")
 	for name, c := range map[string]struct{ owner, setUp, want string }{
@@ -128,6 +130,7 @@ func TestTrialRunsAsTheMembersUser(t *testing.T) {
 }
 
 func TestExposedPart(t *testing.T) {
+	short.SkipSlow(t)
 	needRoot(t)
 	for setUp, want := range map[string]string{
 		"":                             "",

@@ -8,10 +8,12 @@ import (
 	"testing"
 
 	"theseus/internal/ops/host/launch"
+	"theseus/test/harness/short"
 )
 
 // The member is a copy of sh that holds a database open, below a shell that waits for it.
 func TestCompareWithTheProcess(t *testing.T) {
+	short.SkipSlow(t)
 	dir := t.TempDir()
 	here := NewHost(Spec{})
 	_, err := here.Script(t.Context(), `cd "$1" && cp /bin/sh etcd && ln -s etcd alias && mkdir -p data/member/snap &&

@@ -26,6 +26,7 @@ func wantCopy(t *testing.T, dir string, want tree) {
 var copiedData = tree{"member/snap/db": "db", "member/wal/0.wal": "0"}
 
 func TestCopyAside(t *testing.T) {
+	short.SkipSlow(t)
 	for _, wal := range []string{"inside", "separate", "linked"} {
 		t.Run(wal, func(t *testing.T) {
 			ctx, root := t.Context(), beforeLink.write(t, t.TempDir())

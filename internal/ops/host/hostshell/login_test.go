@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"theseus/test/harness/sshd"
+	"theseus/test/harness/tier"
 )
 
 // startWithLogin starts an sshd that runs the script login in its directory, with the client's command as $1.
@@ -43,6 +44,7 @@ func tryArguments(t *testing.T, s *Shell) {
 const noisy = "printf hello; echo Permission denied >&2; trap 'echo bye; echo bye >&2; exit 1' EXIT; "
 
 func TestLoginShells(t *testing.T) {
+	tier.Need(t, tier.Long)
 	needOpenSSH(t)
 	logins := []string{`sh -c "$1" 2>&1`, `sh -c "$1" 2>/dev/null`}
 	for _, shell := range []string{"bash", "tcsh", "fish", "zsh"} {
@@ -74,6 +76,7 @@ func TestLoginThatRunsNothing(t *testing.T) {
 }
 
 func TestLoginThatBuffersOutput(t *testing.T) {
+	tier.Need(t, tier.Long)
 	server := sshd.StartWithSudo(t, sshd.SudoWithPassword)
 	must(t, os.Rename(server.Dir+"/login", server.Dir+"/inner"))
 	writeTest(t, server.Dir+"/login", `sh inner >buffer$$; cat buffer$$`)

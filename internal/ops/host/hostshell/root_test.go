@@ -44,6 +44,7 @@ func wantLogged(t *testing.T, server *sshd.Server, text string, want int) {
 }
 
 func TestSudoWithOneTimeCode(t *testing.T) {
+	tier.Need(t, tier.Long)
 	server := sshd.StartWithSudo(t, sshd.SudoWithPassword)
 	server.RequireCode(t, "sudo")
 	asked := answer(t, sshd.SudoPassword, sshd.Codes[0], sshd.Codes[1])

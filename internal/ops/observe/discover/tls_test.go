@@ -15,10 +15,12 @@ import (
 	"theseus/internal/ops/observe/hostscan"
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/sshd"
+	"theseus/test/harness/tier"
 )
 
 // TestInitOverSSH starts from a host whose member has mutual TLS from a CA that the operator has never seen.
 func TestInitOverSSH(t *testing.T) {
+	tier.Need(t, tier.Long)
 	a := cluster.NewAuthority(t)
 	c := cluster.Prepare(t, cluster.Options{Binary: cluster.Etcd(t, "3.4"), Scheme: "https", Token: "overssh", Args: []string{
 		"--peer-auto-tls", "--client-cert-auth", "--trusted-ca-file", a.Path("ca.pem"),

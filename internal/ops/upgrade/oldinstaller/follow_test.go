@@ -13,6 +13,7 @@ import (
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/inventory"
 	"theseus/test/harness/hosttest"
+	"theseus/test/harness/short"
 	"theseus/test/harness/tier"
 )
 
@@ -35,6 +36,7 @@ var (
 func newPlainMember(t *testing.T) *plainMember { return plainMemberOf(t, hosttest.Sleeper(t)) }
 
 func plainMemberOf(t *testing.T, sleeper string) *plainMember {
+	short.SkipSlow(t) // its launchers are sought on the whole machine
 	p := &plainMember{t: t, dir: t.TempDir()}
 	for _, name := range []string{"bin/etcd", "programs-c/build-1/etcd", "programs-c/build-2/etcd"} {
 		p.route = append(p.route, executor.Program{Binary: p.dir + "/" + name})

@@ -16,6 +16,7 @@ import (
 	"theseus/internal/ops/upgrade/rehearsal"
 	"theseus/internal/storage/vfs"
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // script writes a program that tells the version of another and then does its own.
@@ -32,6 +33,7 @@ func script(t *testing.T, real, body string) string {
 // TestRehearsePredicts rehearses a target that ends right after its start: production
 // is told before it meets that.
 func TestRehearsePredicts(t *testing.T) {
+	tier.Need(t, tier.Long)
 	const passesTrial = `case "$*" in *--version*) exit 0;; esac; ` // so that it fails only at the real start
 	bad := script(t, cluster.Theseus(t).Path, passesTrial+"echo 'panic: no such thing' >&2; exit 2")
 	c, file := rehearsal.Production(t, cluster.Options{Size: 3, Binary: cluster.Etcd(t, "3.4")}, bad)

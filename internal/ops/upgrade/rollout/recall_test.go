@@ -13,6 +13,8 @@ import (
 	"theseus/internal/ops/run/health"
 	"theseus/internal/ops/upgrade/fromhosts"
 	"theseus/internal/storage/vfs/vfstest"
+	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // team is a fake cluster whose hosts remember the programs that were kept, for several operators.
@@ -118,6 +120,7 @@ func killAt(n int, o RunOptions, command func(RunOptions)) (died bool) {
 }
 
 func TestRecall_migrationKilledAnywhere(t *testing.T) {
+	short.SkipSlow(t)
 	for n, died := 0, true; died; n++ {
 		withTeam(t, func(c *team) {
 			first := c.laptop()
@@ -132,6 +135,7 @@ func TestRecall_migrationKilledAnywhere(t *testing.T) {
 }
 
 func TestRecall_rollbackKilledAnywhere(t *testing.T) {
+	tier.Need(t, tier.Long)
 	for n, died := 0, true; died; n++ {
 		withTeam(t, func(c *team) {
 			laptops := []RunOptions{c.migrate("/theseus", ""), c.laptop(), c.laptop()}

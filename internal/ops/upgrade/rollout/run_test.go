@@ -24,6 +24,7 @@ import (
 	"theseus/internal/storage/vfs"
 	"theseus/internal/storage/vfs/vfstest"
 	"theseus/test/harness/short"
+	"theseus/test/harness/tier"
 )
 
 // killed is the panic that stands for kill -9.
@@ -168,7 +169,7 @@ func TestRun_announcesMove(t *testing.T) {
 // TestRollback_killedAnywhere does the same on the way back, from every point of the way
 // forward.
 func TestRollback_killedAnywhere(t *testing.T) {
-	short.SkipSlow(t)
+	tier.Need(t, tier.Long)
 	synctest.Test(t, func(t *testing.T) {
 		fresh := func() *fakeRun {
 			f := newFake(3, "/etcd-3.4")

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/inventory"
+	"theseus/test/harness/short"
 )
 
 // programsIn fills a directory with a script, and returns the query for a cluster whose only member is there.
@@ -29,6 +30,7 @@ build() { mkdir -p "$P/build-$1"; cp /bin/sh "$P/build-$1/etcd"; }
 }
 
 func TestRemoveKeepsWhatIsNeeded(t *testing.T) {
+	short.SkipSlow(t)
 	dir := filepath.Join(t.TempDir(), "site")
 	q := programsIn(t, dir, `for b in own free script variable unit link runs files comment twin notes late foreign linked service net named layer; do build $b; done
 mkdir -p other/programs-d/build-twin pid.theseus-kept/20270101T000000.000 other/pid.theseus-kept

@@ -10,6 +10,7 @@ import (
 
 	"theseus/internal/ops/host/executor"
 	"theseus/test/harness/hosttest"
+	"theseus/test/harness/short"
 )
 
 func TestLogBehindALink(t *testing.T) {
@@ -135,6 +136,7 @@ func TestMaskedVariableIsKept(t *testing.T) {
 }
 
 func TestRootsFilesInTheUsersData(t *testing.T) {
+	short.SkipSlow(t)
 	for _, file := range []string{"member", "member/wal/0.wal", "member/snap/db"} {
 		s := newSite(t)
 		s.shell("cd srv/data; umask 077; mkdir -p member/wal member/snap; touch member/wal/0.wal member/snap/db member/snap/old.snap; " +

@@ -141,6 +141,7 @@ func TestProcessToolKilledWhileStarting(t *testing.T) {
 
 // TestProcessPIDs is about pid files that are not, or no longer, about the member.
 func TestProcessPIDs(t *testing.T) {
+	short.SkipSlow(t)
 	other := func(t *testing.T, argv ...string) int {
 		cmd := exec.Command(argv[0], argv[1:]...)
 		must(t, cmd.Start())
@@ -234,6 +235,7 @@ func TestProcessThatDoesNotStop(t *testing.T) {
 
 // TestProcessRefusals are the programs that could not be started.
 func TestProcessRefusals(t *testing.T) {
+	short.SkipSlow(t)
 	x, dir := newScript(t)
 	file := func(name, text string, mode os.FileMode) string {
 		path := filepath.Join(dir, name)

@@ -19,6 +19,7 @@ import (
 	"theseus/internal/ops/host/executor/process/profile"
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/hosttest"
+	"theseus/test/harness/short"
 )
 
 const memberUID = 4321
@@ -140,6 +141,7 @@ func TestStartWithoutARecord(t *testing.T) {
 }
 
 func TestRecordGivesNoPrivileges(t *testing.T) {
+	short.SkipSlow(t)
 	for name, c := range map[string]struct {
 		change  func(*launchRecord)
 		then    string

@@ -11,10 +11,12 @@ import (
 	"theseus/internal/ops/host/executor"
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/hosttest"
+	"theseus/test/harness/short"
 )
 
 // A member runs Theseus with a flag that etcd lacks.
 func TestProcessCheckStart(t *testing.T) {
+	short.SkipSlow(t)
 	dir, ctx := t.TempDir(), t.Context()
 	etcd, ours := executor.Program{Binary: cluster.Peer(t, "3.5", "etcd")}, cluster.Theseus(t).Path
 	client := hosttest.FreeURL(t)
@@ -61,6 +63,7 @@ func TestCheckStartRunsNoLauncher(t *testing.T) {
 }
 
 func TestKeepReplacedBinary(t *testing.T) {
+	short.SkipSlow(t)
 	dir, ctx := t.TempDir(), t.Context()
 	file, client := executor.Program{Binary: filepath.Join(dir, "etcd")}, hosttest.FreeURL(t)
 	install := func(release string) {
@@ -109,6 +112,7 @@ func TestKeepReplacedBinary(t *testing.T) {
 }
 
 func TestProgramBehindALauncher(t *testing.T) {
+	short.SkipSlow(t)
 	dir, ctx, program := t.TempDir(), t.Context(), hosttest.Sleeper(t)
 	other, wrapper := filepath.Join(dir, "etcd"), filepath.Join(dir, "start")
 	must(t, os.Link(program, other))
