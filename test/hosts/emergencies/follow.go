@@ -61,7 +61,9 @@ func (tr Trouble) Repair(t *testing.T, run Shell, login string) {
 		}
 		line := strings.Replace(todo[0], "--snapshot FILE", "--snapshot snapshot.db", 1)
 		todo = todo[1:]
-		if out, ok := run(confirmed(line)); !ok {
+		out, ok := run(confirmed(line))
+		givenUp := strings.Contains(line, " --exact") && strings.Contains(out, "\nincomplete: ")
+		if !ok && !givenUp {
 			if todo = advised(out, "next"); len(todo) == 0 {
 				t.Fatal("the command failed, and advises no other")
 			}

@@ -48,7 +48,7 @@ func Separate(views []facts.Member) (Found, bool) {
 		Why: "each lists only itself and takes its own writes, as after a restore without --initial-cluster. " +
 			"Only one member's data can be kept; the revisions are " + strings.Join(revisions, ", "),
 		Fix: advice.Run(advice.Steps(clusterCommand("stop", "--force"), // their peer URLs may be wrong
-			clusterCommand("recover", "--from", furthest.Name))),
+			clusterCommand("recover", "--from", furthest.Name, "--exact"))),
 	}, true
 }
 

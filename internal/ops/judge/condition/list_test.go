@@ -244,6 +244,8 @@ func TestOnlyCopyNeedsAnIndexFromBeforeTheStatuses(t *testing.T) {
 		all := Find(Facts{Now: asked, Asked: asked, Members: s.members[:], Hosts: map[string]facts.OnHost{"m1": h}})
 		if state, _ := StateOf(all, "m1"); (state.Code == OnlyCopy) != c.found {
 			t.Errorf("%s: the state is %q", name, state.Code)
+		} else if c.found && !strings.Contains(state.Fix.Lines()[1].Text, "--exact") {
+			t.Errorf("%s: after the stop, %+v would refuse", name, state.Fix.Lines())
 		}
 	}
 }

@@ -108,7 +108,7 @@ func onlyCopy(s subject) Found {
 		Text: "has data that the others lack",
 		Why: fmt.Sprintf("it has committed %d entries and the leader only %d, so the others were probably started empty. "+
 			"Use the fix only if that is so, because it gives up what they have accepted since", s.committed(), leader.Index),
-		Fix: advice.Run(advice.Steps(clusterCommand("stop", "--force"), clusterCommand("recover", "--from", s.entry()))),
+		Fix: advice.Run(advice.Steps(clusterCommand("stop", "--force"), clusterCommand("recover", "--from", s.entry(), "--exact"))),
 	}
 }
 
