@@ -102,7 +102,7 @@ func (w Swap) PutBack(ctx context.Context, name string) error {
 	if s := w.Look(ctx, name); s.DataErr != nil || !s.Begun {
 		return s.DataErr
 	}
-	if err := w.Stop(ctx, name); err != nil {
+	if _, err := w.Control.Stop(ctx, name); err != nil {
 		return err
 	}
 	own := w.examine(ctx, name)
@@ -120,7 +120,7 @@ func (w Swap) PutBack(ctx context.Context, name string) error {
 			return err
 		}
 	}
-	return w.Hosts.WithData(ctx, name, func(dir hostdata.Dir) error {
+	return w.Control.Hosts.WithData(ctx, name, func(dir hostdata.Dir) error {
 		return dir.Revert(ctx, w.Label, own.state.Usage.Fingerprint)
 	})
 }

@@ -3,24 +3,18 @@ package swap
 import (
 	"context"
 	"errors"
-	"fmt"
 	"path"
-	"time"
 
-	"theseus/internal/base/wait"
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/host/hostdata"
 	"theseus/internal/ops/observe/survey"
+	"theseus/internal/ops/run/control"
 )
 
 // Swap is one attempt to replace the data of a cluster's members.
 type Swap struct {
-	Hosts survey.Hosts
-	Label string // of the attempt's directories on the hosts
-	// Stop stops a member, and keeps its supervisor from starting it. The member need not be running.
-	Stop func(ctx context.Context, name string) error
-	// Leader is the member that leads, or "" if none is known.
-	Leader string
+	Control control.Members
+	Label   string // of the attempt's directories on the hosts
 
 	// The other fields are needed only to put the old data back.
 
@@ -37,16 +31,6 @@ type Swap struct {
 // ErrUnreadable marks an error of [Swap.ReadLog] that is caused by the member's files.
 var ErrUnreadable = errors.New("its data cannot be read")
 
-// Each calls f for all members at the same time, and names the member in each error.
-func Each(names []string, f func(name string) error) error {
-	return errors.Join(wait.Collect(names, func(name string) error {
-		if err := f(name); err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
-		return nil
-	})...)
-}
-
 // State is a member's host, and how far the swap has come there. DataErr covers both.
 type State struct {
 	survey.Host
@@ -60,33 +44,19 @@ func RunsElsewhere(h survey.Host) bool {
 
 // Look reads the state of a member.
 func (w Swap) Look(ctx context.Context, name string) State {
-	return w.WithProgress(ctx, w.Hosts.One(ctx, survey.Data, name))
+	return w.WithProgress(ctx, w.Control.Hosts.One(ctx, survey.Data, name))
 }
 
 // WithProgress completes the state of a member whose host has been read to the depth [survey.Data].
 func (w Swap) WithProgress(ctx context.Context, h survey.Host) State {
 	s := State{Host: h}
 	if s.DataErr == nil {
-		s.DataErr = w.Hosts.WithData(ctx, h.Name, func(dir hostdata.Dir) (err error) {
+		s.DataErr = w.Control.Hosts.WithData(ctx, h.Name, func(dir hostdata.Dir) (err error) {
 			s.Progress, err = dir.Progress(ctx, w.Label)
 			return err
 		})
 	}
 	return s
-}
-
-// followersLead is enough for a follower to get its signal and to close its connections.
-const followersLead = 200 * time.Millisecond
-
-// StopAll stops members side by side. The leader begins a moment after the others: otherwise etcd tries to hand over
-// to one that is stopping too, and waits seven seconds for it.
-func (w Swap) StopAll(ctx context.Context, members []string) error {
-	return Each(members, func(name string) error {
-		if name == w.Leader && len(members) > 1 {
-			wait.Pause(context.WithoutCancel(ctx), followersLead)
-		}
-		return w.Stop(ctx, name)
-	})
 }
 
 // Activated is the result of [Swap.Activate].
@@ -101,13 +71,13 @@ func (w Swap) Activate(
 	ctx context.Context, name string, examined hostdata.Fingerprint,
 	reexamine func(ctx context.Context, name string) (hostdata.Fingerprint, error),
 ) (a Activated, err error) {
-	err = w.Hosts.WithData(ctx, name, func(dir hostdata.Dir) error {
+	err = w.Control.Hosts.WithData(ctx, name, func(dir hostdata.Dir) error {
 		a.Aside = dir.AsidePath(w.Label)
 		state, err := dir.Progress(ctx, w.Label)
 		if err != nil || state.Activated {
 			return err
 		}
-		if err := w.Stop(ctx, name); err != nil {
+		if _, err := w.Control.Stop(ctx, name); err != nil {
 			return err
 		}
 		if err = dir.Activate(ctx, w.Label, examined); errors.Is(err, hostdata.ErrChanged) {
@@ -127,10 +97,10 @@ func (w Swap) Activate(
 
 // Discard removes the uploads with the given labels, except where a swap has begun and still needs one.
 func (w Swap) Discard(ctx context.Context, members []string, labels ...string) error {
-	return Each(members, func(name string) error {
-		ctx, cancel := w.Hosts.Patiently(ctx, name)
+	return control.Each(members, func(name string) error {
+		ctx, cancel := w.Control.Hosts.Patiently(ctx, name)
 		defer cancel()
-		return w.Hosts.WithData(ctx, name, func(dir hostdata.Dir) error {
+		return w.Control.Hosts.WithData(ctx, name, func(dir hostdata.Dir) error {
 			for _, label := range labels {
 				progress, err := dir.Progress(ctx, label)
 				if err == nil && !progress.Begun {

@@ -15,6 +15,7 @@ import (
 	"theseus/internal/ops/client/connect"
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/data/rebuild"
+	"theseus/internal/ops/run/control"
 	"theseus/internal/ops/run/health"
 )
 
@@ -38,17 +39,14 @@ type Voter struct {
 }
 
 // SameAsSource reports whether the hashes of the started voters equal that of the data that was built. It fails if
-// one differs, and returns false if one is not comparable, as after a compaction. While a voter does not respond, it
-// calls checkExited, whose [health.Final] error ends the wait.
-func SameAsSource(
-	ctx context.Context, checker *health.Checker, voters []Voter, source rebuild.Result,
-	checkExited func(ctx context.Context, name string) error,
-) (bool, error) {
+// one differs, and returns false if one is not comparable, as after a compaction. It waits for a voter that does
+// not respond, unless that has exited.
+func SameAsSource(ctx context.Context, m control.Members, p health.Probe, voters []Voter, source rebuild.Result) (bool, error) {
 	names := lists.Map(voters, func(v Voter) string { return v.Name })
 	hashes := make([]facts.Hash, len(voters))
-	err := Each(names, func(name string) (err error) {
+	err := control.Each(names, func(name string) (err error) {
 		i := slices.Index(names, name)
-		hashes[i], err = hashAt(ctx, checker, voters[i], source.Revision, checkExited)
+		hashes[i], err = hashAt(ctx, m, p, voters[i], source.Revision)
 		return err
 	})
 	if loginDenied(err) {
@@ -65,12 +63,9 @@ func loginDenied(err error) bool {
 
 // hashAt returns a voter's hash at a revision. It retries, because a member that has just started can be too busy
 // for a login. After a compaction it returns the zero hash, which is comparable with nothing.
-func hashAt(
-	ctx context.Context, checker *health.Checker, v Voter, revision int64,
-	checkExited func(ctx context.Context, name string) error,
-) (hash facts.Hash, err error) {
-	err = health.Retry(ctx, checker.Limits.Catchup, checker.Display, func() (err error) {
-		hash, err = askHash(ctx, checker.Probe, v, revision)
+func hashAt(ctx context.Context, m control.Members, p health.Probe, v Voter, revision int64) (hash facts.Hash, err error) {
+	err = health.Retry(ctx, m.Limits.Catchup, m.Screen, func() (err error) {
+		hash, err = askHash(ctx, p, v, revision)
 		switch {
 		case err == nil, errors.Is(err, rpctypes.ErrCompacted):
 			return nil
@@ -79,7 +74,7 @@ func hashAt(
 		case loginDenied(err):
 			return health.Final(err)
 		}
-		return cmp.Or(checkExited(ctx, v.Name), fmt.Errorf("the request for the hash failed: %w", err))
+		return cmp.Or(m.Exited(ctx, v.Name), fmt.Errorf("the request for the hash failed: %w", err))
 	})
 	return hash, err
 }

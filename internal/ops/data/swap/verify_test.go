@@ -10,6 +10,9 @@ import (
 
 	"theseus/internal/etcd/facts"
 	"theseus/internal/ops/data/rebuild"
+	"theseus/internal/ops/host/executor"
+	"theseus/internal/ops/observe/survey"
+	"theseus/internal/ops/run/control"
 	"theseus/internal/ops/run/health"
 )
 
@@ -27,23 +30,37 @@ func (p *failingOnce) Hash(_ context.Context, _ string, revision int64) (facts.H
 	return facts.Hash{Revision: revision}, nil
 }
 
+type process struct {
+	executor.Executor
+	exited bool
+}
+
+func (p process) Inspect(context.Context) (executor.State, error) {
+	return executor.State{Running: !p.exited}, nil
+}
+func (process) CheckStart(context.Context, executor.Program) error { return nil }
+func (process) Logs(context.Context, int) ([]string, error)        { return nil, nil }
+
 func TestHashAtRetriesOnlyWhatCanChange(t *testing.T) {
-	exited := errors.New("m1 has exited")
 	for name, c := range map[string]struct {
-		first, exit, want error
-		revision          int64
+		first, want error
+		exited      bool
+		revision    int64
 	}{
 		"slow login":     {first: context.DeadlineExceeded, revision: 7},
-		"exited":         {first: context.DeadlineExceeded, exit: exited, want: exited},
+		"exited":         {first: context.DeadlineExceeded, exited: true},
 		"compacted":      {first: rpctypes.ErrCompacted},
 		"other data":     {first: rpctypes.ErrFutureRev, want: ErrOtherData},
 		"not authorized": {first: rpctypes.ErrPermissionDenied, want: rpctypes.ErrPermissionDenied},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				checkExited := func(context.Context, string) error { return health.Final(c.exit) }
-				hash, err := hashAt(t.Context(), &health.Checker{Probe: &failingOnce{err: c.first}}, Voter{Name: "m1"}, 7, checkExited)
-				if !errors.Is(err, c.want) || hash.Revision != c.revision {
+				hosts := survey.Opened(nil, map[string]executor.Executor{"m1": process{exited: c.exited}})
+				hash, err := hashAt(t.Context(), control.Members{Hosts: hosts}, &failingOnce{err: c.first}, Voter{Name: "m1"}, 7)
+				if c.exited && errors.As(err, new(*control.ExitError)) {
+					return
+				}
+				if c.exited || !errors.Is(err, c.want) || hash.Revision != c.revision {
 					t.Errorf("got revision %d and error %v, want %d and %v", hash.Revision, err, c.revision, c.want)
 				}
 			})

@@ -42,11 +42,11 @@ type Probe interface {
 	AnnounceMove(ctx context.Context, follower string, to uint64)
 }
 
-// Checker checks and restarts the named members. It keeps no state but Compared.
+// Checker checks the named members. It keeps no state but Compared.
 type Checker struct {
 	Probe   Probe
 	Names   []string
-	Hosts   map[string]executor.Executor // by name; required for a member that is stopped or started
+	Hosts   map[string]executor.Executor // by name; required for a member that is awaited after its start
 	Limits  facts.Limits
 	Display *display.Screen // nil shows nothing
 	// Compared is shared by the checkers of one run. If it is nil, every comparison reads all members.

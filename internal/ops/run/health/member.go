@@ -10,27 +10,18 @@ import (
 
 	"theseus/internal/etcd/facts"
 	"theseus/internal/etcd/secret"
-	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/observe/hostfacts"
 	"theseus/internal/ops/observe/probe"
-	"theseus/internal/ops/run/display"
 )
 
-// Stop stops a member gracefully, and keeps its supervisor from starting it again. It does not check the quorum.
-func (c *Checker) Stop(ctx context.Context, name string) (string, error) {
-	text, err := c.StopIf(ctx, name, executor.Program{}, func() error { return nil })
-	if err != nil {
-		return "", err
-	}
-	// A member in a crash loop may have been between two starts.
-	return text, remote.Bounded(context.WithoutCancel(ctx), c.Limits.Stop, c.Hosts[name].Stop)
-}
-
-func inspect(ctx context.Context, x executor.Executor, name string) (executor.State, error) {
+// Inspect returns the state of a member's process. x may be nil.
+func Inspect(ctx context.Context, x executor.Executor, name string) (executor.State, error) {
 	if x == nil {
 		return executor.State{}, fmt.Errorf("%s has no usable host entry in the inventory", name)
 	}
+	ctx, cancel := context.WithTimeout(ctx, probe.HostTimeout)
+	defer cancel()
 	st, err := x.Inspect(ctx)
 	if err != nil {
 		err = fmt.Errorf("inspect %s: %w", name, err)
@@ -38,80 +29,15 @@ func inspect(ctx context.Context, x executor.Executor, name string) (executor.St
 	return st, err
 }
 
-// WasNotRunning is the result of a stop that has found its member down.
-const WasNotRunning = "was not running"
-
-// StopIf stops a member if it is running. It calls allow at the last moment and returns its error.
-// next is the program that the caller will start at once, or zero; see [executor.PrepareStop].
-func (c *Checker) StopIf(ctx context.Context, name string, next executor.Program, allow func() error) (string, error) {
-	x := c.Hosts[name]
-	st, err := inspect(ctx, x, name)
-	if err != nil {
-		return "", err
-	}
-	if !st.Running {
-		return WasNotRunning, nil
-	}
-	preparing, cancel := context.WithTimeout(ctx, StageTimeout)
-	defer cancel()
-	stop, err := executor.PrepareStop(preparing, x, next)
-	if err != nil {
-		return "", err
-	}
-	if err := allow(); err != nil {
-		return "", err
-	}
-	ctx = context.WithoutCancel(ctx) // asked to end, it cannot be asked to go on
-	c.screen().Waiting("stopping %s (SIGTERM; etcd 3.5 and later take up to 8 s while watches are open)", name)
-	begin := time.Now()
-	err = within(ctx, c.Limits.Stop, stop)
-	if err == nil {
-		return "stopped in " + display.Short(time.Since(begin)), nil
-	}
-	if st, again := x.Inspect(ctx); again == nil && !st.Running {
-		return "stopped in " + display.Short(time.Since(begin)), nil
-	}
-	if !errors.Is(err, executor.ErrStillRunning) { // it was not even asked
-		return "", err
-	}
-	return "", fmt.Errorf("%s did not stop within %s, and the tool never kills a member: %w", name, c.Limits.Stop, err)
-}
-
-// Start starts a member. One that is running is not restarted, but is handed back to its supervisor if an
-// unfinished stop took it away. If waiting would be useless, the error is an [*executor.StartError].
-func (c *Checker) Start(ctx context.Context, name string) (string, error) {
-	x := c.Hosts[name]
-	st, err := inspect(ctx, x, name)
-	if err != nil {
-		return "", err
-	}
-	what := "starting " + name
-	if slow, ok := x.(executor.SlowStarter); ok {
-		what += "; " + slow.StartAdvice()
-	}
-	if note := executor.StartNote(ctx, x, name); note != "" {
-		c.screen().Note("%s", note)
-	}
-	defer c.screen().Blocking(what)()
-	if err := within(ctx, StageTimeout, x.Start); err != nil {
-		return "", withCause(ctx, x, err)
-	}
-	if st.Running {
-		return "already running", nil
-	}
-	return "started", nil
-}
-
-// withCause adds to the error of a member that has exited why it cannot start, if its host can tell.
-func withCause(ctx context.Context, x executor.Executor, err error) error {
+// WithCause adds to the error of a member that has exited why it cannot start, if its host can tell.
+func WithCause(ctx context.Context, x executor.Executor, err error) error {
 	exited, ok := errors.AsType[*executor.StartError](err)
 	if !ok || exited.Cause != executor.Exited {
 		return err
 	}
-	checked := within(ctx, probe.HostTimeout, func(ctx context.Context) error {
-		return x.CheckStart(ctx, executor.Program{})
-	})
-	if cause, ok := errors.AsType[*executor.StartError](checked); ok {
+	ctx, cancel := context.WithTimeout(ctx, probe.HostTimeout)
+	defer cancel()
+	if cause, ok := errors.AsType[*executor.StartError](x.CheckStart(ctx, executor.Program{})); ok {
 		return &executor.StartError{Cause: cause.Cause, Why: exited.Why + ": " + cause.Why, Next: cause.Next}
 	}
 	return err
@@ -184,18 +110,19 @@ func (c *Checker) ReadyViews(
 // Alive returns the state of a member that was started, and an [*executor.StartError] if it has exited, once or
 // repeatedly. starts collects the starts that were seen.
 func Alive(ctx context.Context, x executor.Executor, name string, starts map[string]bool) (executor.State, error) {
-	st, err := inspect(ctx, x, name)
+	st, err := Inspect(ctx, x, name)
 	if err != nil {
 		return st, err
 	}
-	if starts[st.ID] = true; st.Running && len(starts) <= crashLimit {
+	runs := st.Running && !st.Restarting
+	if starts[st.ID] = true; runs && len(starts) <= crashLimit {
 		return st, nil
 	}
 	why := fmt.Sprintf("%s exited after it started (%s)", name, st.Detail)
-	if st.Running {
+	if runs {
 		why = fmt.Sprintf("%s is in a crash loop (%d starts seen)", name, len(starts))
 	}
-	return st, withCause(ctx, x, &executor.StartError{Cause: executor.Exited, Why: why, Next: "see its log"})
+	return st, WithCause(ctx, x, &executor.StartError{Cause: executor.Exited, Why: why, Next: "see its log"})
 }
 
 // LastLines are what the member wrote before its step failed.
@@ -236,11 +163,4 @@ func Clipped(lines []string) []string {
 		}
 	}
 	return lines
-}
-
-// within is bounded in the executor's own words: it knows what it was waiting for.
-func within(ctx context.Context, limit time.Duration, f func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	return f(ctx)
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"theseus/internal/ops/run/health"
+	"theseus/internal/ops/run/control"
 	"theseus/internal/ops/run/journal"
 	"theseus/internal/ops/upgrade/plan"
 )
@@ -58,7 +58,7 @@ func (d *downtime) take(step plan.Kind, rec record) {
 	case step == plan.Stop && rec.Kind == journal.Done && away && !d.ended:
 		d.Ending += rec.Time.Sub(d.asked).Seconds()
 		d.ended = true
-		d.Incomplete = d.Incomplete || (rec.Text == health.WasNotRunning && !d.repeated)
+		d.Incomplete = d.Incomplete || (rec.Text == control.WasNotRunning && !d.repeated)
 	case step == plan.Ready && rec.Kind == recordServing:
 		d.served = d.served || away
 		d.back(rec.Time)

@@ -11,14 +11,14 @@ import (
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/observe/survey"
+	"theseus/internal/ops/run/control"
 	"theseus/internal/ops/run/health"
-	"theseus/internal/ops/run/startgate"
 )
 
 // A cluster has no quorum only after it has had time for an election: electionRounds of its election
 // timeout, and at least minElection.
 const (
-	minElection    = startgate.ElectionTime
+	minElection    = control.ElectionTime
 	electionRounds = 5
 )
 

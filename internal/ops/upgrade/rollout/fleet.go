@@ -2,12 +2,15 @@ package rollout
 
 import (
 	"context"
+	"slices"
 
+	"theseus/internal/base/lists"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/survey"
+	"theseus/internal/ops/run/control"
 	"theseus/internal/ops/run/display"
 	"theseus/internal/ops/run/health"
 )
@@ -51,6 +54,18 @@ func (f *fleet) judge(ctx context.Context) safety.Judge {
 }
 
 func (f *fleet) hosts() survey.Hosts { return survey.Opened(f.inv, f.executors) }
+
+func (f *fleet) control() control.Members {
+	return control.Members{Hosts: f.hosts(), File: f.file, Limits: f.check.Limits, Screen: f.show}
+}
+
+// only returns m with an inventory that has only the named members.
+func only(m control.Members, names ...string) control.Members {
+	inv := *m.Hosts.Inventory
+	inv.Members = lists.Filter(inv.Members, func(entry inventory.Member) bool { return slices.Contains(names, entry.Name) })
+	m.Hosts.Inventory = &inv
+	return m
+}
 
 // checker returns the checker for stopping a member and awaiting it. During an undo, an alarm must
 // not keep the member on the version that failed.

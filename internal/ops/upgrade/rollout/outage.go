@@ -5,19 +5,17 @@ import (
 	"encoding/json"
 	"slices"
 
-	"theseus/internal/base/advice"
 	"theseus/internal/base/lists"
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/client/v2tree"
 	"theseus/internal/ops/host/executor"
-	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/observe/survey"
+	"theseus/internal/ops/run/control"
 	"theseus/internal/ops/run/display"
 	"theseus/internal/ops/run/health"
 	"theseus/internal/ops/run/journal"
 	"theseus/internal/ops/run/runner"
-	"theseus/internal/ops/run/startgate"
 	"theseus/internal/ops/upgrade/plan"
 	"theseus/internal/ops/upgrade/viasnapshot"
 )
@@ -31,6 +29,7 @@ type outage struct {
 	log outageLog
 
 	hosts      survey.Hosts
+	control    control.Members
 	check      *health.Checker
 	wire       wire
 	show       *display.Screen
@@ -38,7 +37,7 @@ type outage struct {
 
 	rules     func(context.Context) safety.Judge // has not observed the members
 	judge     func(context.Context) safety.Judge
-	gate      func(logs []string) *startgate.Gate
+	gate      func(logs []string) *control.Gate
 	startable func([]plan.Step) []runner.Precondition
 	removedV2 func() (*v2tree.Tree, error)
 	serving   func(context.Context, []view) // is called as soon as the members serve
@@ -172,19 +171,6 @@ func staysDown(steps []plan.Step, name string) bool {
 	return slices.Contains(stepOf(steps, plan.StopAll).Without, name)
 }
 
-// hostsOf returns the hosts of some of the members.
-func (o outage) hostsOf(names []string) survey.Hosts {
-	hosts, inv := o.hosts, *o.hosts.Inventory
-	inv.Members = lists.Filter(inv.Members, func(m inventory.Member) bool { return slices.Contains(names, m.Name) })
-	hosts.Inventory = &inv
-	return hosts
-}
-
-// quiet returns a checker that several goroutines can use.
-func (o outage) quiet() *health.Checker {
-	return &health.Checker{Hosts: o.check.Hosts, Limits: o.check.Limits}
-}
-
 func (o outage) host(name string) executor.Executor { return o.check.Hosts[name] }
 
 func (o outage) job() viasnapshot.Job {
@@ -192,13 +178,8 @@ func (o outage) job() viasnapshot.Job {
 	if o.log.begin() == 0 {
 		kind = "upgrade-"
 	}
-	j := viasnapshot.Job{Hosts: o.hostsOf(o.log.planned()), Runs: map[string]version.Version{}, RemovedV2: o.removedV2,
+	j := viasnapshot.Job{Control: only(o.control, o.log.planned()...), Runs: map[string]version.Version{}, RemovedV2: o.removedV2,
 		Label: kind + o.log.journal.Records[o.log.begin()].Time.UTC().Format("20060102T150405.000")}
-	j.Command = func(ctx context.Context, words ...string) advice.Next { return o.rules(ctx).Command(words...) }
-	j.Stop = func(ctx context.Context, name string) error {
-		_, err := o.quiet().Stop(ctx, name)
-		return err
-	}
 	for _, swap := range o.log.swaps() {
 		if j.Etcd.IsZero() || swap.Target.Version.Less(j.Etcd) {
 			j.Etcd = swap.Target.Version

@@ -135,13 +135,3 @@ func (o outage) switchRequires() []runner.Precondition {
 		return o.job().MaySwitch(ctx, o.log.staged())
 	}}}
 }
-
-// mayStart makes the checks of `cluster start` for a member that does not run.
-func mayStart(ctx context.Context, rules safety.Judge, hosts survey.Hosts, name string) error {
-	h := hosts.One(ctx, survey.Program, name)
-	if h.Running {
-		return nil
-	}
-	h.Sharers = nil // only the member list tells which of them count, and that was judged before the stop
-	return rules.MayOn(safety.PowerOn, h)
-}

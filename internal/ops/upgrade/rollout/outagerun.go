@@ -53,7 +53,7 @@ func (r *outages) newOutage(route []plan.Step) outage {
 	return outage{
 		log: outageLog{route: route, names: lists.Filter(r.fleet.names, stops), removed: r.ledger.removed,
 			journal: r.ledger.j, progress: r.ledger.p},
-		hosts: r.fleet.hosts(), check: r.check, wire: r.fleet.w, show: r.show, dependents: r.promise.dependents,
+		hosts: r.fleet.hosts(), control: r.fleet.control(), check: r.check, wire: r.fleet.w, show: r.show, dependents: r.promise.dependents,
 		rules: r.fleet.rules, judge: r.fleet.judge, gate: r.fleet.startGate, startable: r.guard.allStartable,
 		removedV2: r.v2.removedV2,
 		serving: func(ctx context.Context, views []view) {

@@ -10,13 +10,9 @@ import (
 
 	"theseus/internal/base/lists"
 	"theseus/internal/etcd/facts"
-	dataswap "theseus/internal/ops/data/swap"
-	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/hostdata"
-	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/output/human"
-	"theseus/internal/ops/run/health"
 	"theseus/internal/ops/run/journal"
 	"theseus/internal/ops/upgrade/plan"
 )
@@ -65,8 +61,9 @@ func (o outage) stopAll(ctx context.Context) (string, error) {
 	if first && o.log.begin() == 0 && o.log.rebuilds() { // a rollback has done so before it asked
 		err = o.examine(ctx, o.check.Observe(ctx), true)
 	}
+	views := o.check.Observe(ctx)
 	if first && err == nil {
-		ran, err = o.running(ctx)
+		ran, err = o.running(ctx, views)
 	}
 	if err == nil {
 		err = cmp.Or(o.stillDown(ctx), context.Cause(ctx))
@@ -77,14 +74,11 @@ func (o outage) stopAll(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	o.show.Waiting("stopping all members")
-	j := o.job()
-	ctx = context.WithoutCancel(ctx) // asked to end, they cannot be asked to go on
-	return strings.Join(o.log.names, ", ") + " stopped", dataswap.Each(o.log.names, func(name string) error { return j.Stop(ctx, name) })
+	leader, _ := facts.Leader(views)
+	return strings.Join(o.log.names, ", ") + " stopped", o.control.StopAll(ctx, o.log.names, leader.Name)
 }
 
-func (o outage) running(ctx context.Context) (all []runningMember, err error) {
-	views := o.check.Observe(ctx)
+func (o outage) running(ctx context.Context, views []view) (all []runningMember, err error) {
 	for _, h := range o.hosts.Some(ctx, survey.Flags, o.log.names) {
 		if h.StateErr != nil {
 			return nil, fmt.Errorf("%s: %w", h.Name, h.StateErr)
@@ -180,19 +174,15 @@ func (o outage) startAll(ctx context.Context) (string, error) {
 func (o outage) startEach(ctx context.Context, members []string) error {
 	clear(o.check.Compared)
 	rules, unchecked := o.rules(ctx), !o.log.rebuilds() || o.log.resumed() // a cluster that served is not kept waiting twice
-	start := func(name string) error {
+	return o.gate(o.logsThatCount(members)).StartEach(ctx, members, func(name string) error {
 		if unchecked {
-			if err := mayStart(ctx, rules, o.hosts, name); err != nil {
+			if err := o.control.MayStart(ctx, rules, name); err != nil {
 				return err
 			}
 		}
-		if note := executor.StartNote(ctx, o.host(name), name); note != "" {
-			o.show.Note("%s", note)
-		}
-		_, err := o.quiet().Start(ctx, name)
-		return o.withLog(name, err)
-	}
-	return o.gate(o.logsThatCount(members)).Start(ctx, members, func(group []string) error { return dataswap.Each(group, start) })
+		_, err := o.control.Start(ctx, name)
+		return o.control.WithLog(name, err)
+	})
 }
 
 // resumed reports whether an earlier command has stopped the members.
@@ -200,20 +190,4 @@ func (o outageLog) resumed() bool {
 	recs := o.journal.Records
 	stop := slices.IndexFunc(recs, func(rec record) bool { return rec.Kind == recordRunning && rec.Step == o.id() })
 	return stop >= 0 && slices.ContainsFunc(recs[stop:], func(rec record) bool { return rec.Kind == journal.Resume })
-}
-
-// causeLines are read of a log to find the cause before a stack trace or a usage text.
-const causeLines = 400
-
-// withLog adds to the error of a member that has exited what it logged as the cause.
-func (o outage) withLog(name string, err error) error {
-	exited, ok := errors.AsType[*executor.StartError](err)
-	if !ok {
-		return err
-	}
-	words := executor.LastWords(health.Tail(o.host(name), causeLines, probe.AskTimeout), nil)
-	if strings.Contains(exited.Why, words) {
-		return err
-	}
-	return fmt.Errorf("%w%s", err, words)
 }

@@ -10,6 +10,7 @@ import (
 	"theseus/internal/ops/client/remote"
 	dataswap "theseus/internal/ops/data/swap"
 	"theseus/internal/ops/observe/survey"
+	"theseus/internal/ops/run/control"
 	"theseus/internal/ops/run/display"
 	"theseus/internal/ops/run/health"
 	"theseus/internal/ops/upgrade/plan"
@@ -151,14 +152,14 @@ func (o outageUndo) putBack(ctx context.Context, failed map[string]error) error 
 	ran := lists.Filter(o.log.ranBefore(), func(m runningMember) bool { return failed[m.Name] == nil })
 	healthy := memberNames(lists.Filter(ran, func(m runningMember) bool { return m.Healthy }))
 	start := func(name string) error {
-		if _, err := o.outage.quiet().Start(ctx, name); slices.Contains(healthy, name) {
+		if _, err := o.outage.control.Start(ctx, name); slices.Contains(healthy, name) {
 			return err
 		}
 		return nil // it was broken before
 	}
-	gate := o.outage.restartGate(memberNames(ran), len(healthy) > 0)
-	err := errors.Join(dataswap.Each(o.log.names, func(name string) error { return failed[name] }),
-		gate.Start(ctx, memberNames(ran), func(group []string) error { return dataswap.Each(group, start) }))
+	gate := o.outage.control.UndoGate(memberNames(ran), len(healthy) > 0 && !o.log.resumed())
+	err := errors.Join(control.Each(o.log.names, func(name string) error { return failed[name] }),
+		gate.StartEach(ctx, memberNames(ran), start))
 	if err != nil {
 		return err
 	}
@@ -174,7 +175,7 @@ func (o outageUndo) swapBack(ctx context.Context, swap plan.Step) error {
 	}
 	back := o.previous(ctx, swap)
 	if h.State.Program != program(back) || (!o.log.rebuilds() && o.log.attempted(plan.StartAll)) {
-		if err := o.outage.job().Stop(ctx, swap.Member); err != nil {
+		if _, err := o.outage.control.Stop(ctx, swap.Member); err != nil {
 			return err
 		}
 	}

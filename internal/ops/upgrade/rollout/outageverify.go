@@ -15,7 +15,6 @@ import (
 	"theseus/internal/etcd/samedata"
 	"theseus/internal/ops/client/remote"
 	dataswap "theseus/internal/ops/data/swap"
-	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/run/health"
@@ -54,18 +53,11 @@ func (o outage) verifyData(ctx context.Context) (string, error) {
 // await waits until members serve, and shows each round of responses to see. A learner of etcd before 3.6 never passes
 // a health check, and need only have a leader.
 func (o outage) await(ctx context.Context, members []string, see func([]view)) (views []view, err error) {
-	starts := map[string]map[string]bool{}
-	for _, name := range members {
-		starts[name] = map[string]bool{}
-	}
 	var login health.LoginWatch
-	err = health.Wait(ctx, o.check.Limits.Catchup, o.show, func() (waits error) {
+	err = o.control.Await(ctx, members, o.check.Limits.Catchup, func() (waits error) {
 		views = o.check.Observe(ctx)
 		see(views)
 		for _, name := range members {
-			if _, err := health.Alive(ctx, o.host(name), name, starts[name]); errors.As(err, new(*executor.StartError)) {
-				return health.Final(o.withLog(name, err))
-			}
 			if v := facts.Named(views, name); !facts.Fine(v) && (!v.Learner || v.Leader == 0) {
 				waits = errors.New(facts.Trouble(v))
 			}
@@ -124,13 +116,7 @@ func (o outage) verifyRebuilt(ctx context.Context, views []view) (string, error)
 		}
 	}
 	compared := o.show.Blocking("comparing the members' data with the source")
-	asker := &health.Checker{Probe: o.check.Probe, Limits: o.check.Limits}
-	equal, err := dataswap.SameAsSource(ctx, asker, voters, up.Result, func(ctx context.Context, name string) error {
-		if _, err := health.Alive(ctx, o.host(name), name, map[string]bool{}); errors.As(err, new(*executor.StartError)) {
-			return health.Final(o.withLog(name, err))
-		}
-		return nil
-	})
+	equal, err := dataswap.SameAsSource(ctx, o.control, o.check.Probe, voters, up.Result)
 	compared()
 	switch {
 	case errors.As(err, new(dataswap.DifferentError)):

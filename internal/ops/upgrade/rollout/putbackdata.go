@@ -7,12 +7,10 @@ import (
 	"context"
 	"fmt"
 
-	"theseus/internal/base/lists"
 	"theseus/internal/base/wait"
 	"theseus/internal/etcd/facts"
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/host/executor"
-	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/upgrade/gather"
 	"theseus/internal/ops/upgrade/viasnapshot"
@@ -49,9 +47,7 @@ func loggedVersion(ctx context.Context, hosts survey.Hosts, names []string) (hig
 // copyAside copies the data of a stopped member on its host.
 func (b putBack) copyAside(ctx context.Context, name string) error {
 	defer b.show.Blocking("the cluster has no quorum: copying the data of " + name + " aside")()
-	only := *b.fleet.inv
-	only.Members = lists.Filter(only.Members, func(m inventory.Member) bool { return m.Name == name })
-	job := viasnapshot.Job{Hosts: survey.Opened(&only, b.fleet.executors), Label: "crash-" + b.ledger.j.Records[0].Time.Format("20060102T150405")}
+	job := viasnapshot.Job{Control: only(b.fleet.control(), name), Label: "crash-" + b.ledger.j.Records[0].Time.Format("20060102T150405")}
 	copies, err := job.CopyAside(ctx)
 	if err != nil {
 		return fmt.Errorf("the cluster has no quorum, and the data of %s cannot be copied aside: %w", name, err)

@@ -17,6 +17,7 @@ import (
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/observe/probe"
+	"theseus/internal/ops/run/control"
 	"theseus/internal/ops/run/display"
 	"theseus/internal/ops/run/health"
 	"theseus/internal/ops/upgrade/plan"
@@ -78,7 +79,7 @@ func (r *restarter) stopMember(ctx context.Context, s plan.Step) (string, error)
 	}
 	_, restarts := r.fleet.executors[s.Member].(executor.Preparer)
 	restarts = restarts && !edits
-	text, err := r.check.StopIf(ctx, s.Member, program(next), func() error {
+	text, err := r.fleet.control().StopIf(ctx, s.Member, program(next), func() error {
 		r.promise.dependents.Note(ctx, s.Member, r.fleet.executors[s.Member])
 		r.promise.advance(ctx)
 		err := r.fleet.checker().MayStop(ctx, r.transfer(s))
@@ -93,7 +94,7 @@ func (r *restarter) stopMember(ctx context.Context, s plan.Step) (string, error)
 		}
 		return err
 	})
-	if text != health.WasNotRunning {
+	if text != control.WasNotRunning {
 		r.stopped = append(r.stopped, s.Member)
 	}
 	if err != nil || !restarts {

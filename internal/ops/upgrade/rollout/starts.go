@@ -10,13 +10,14 @@ import (
 	"theseus/internal/etcd/facts"
 	"theseus/internal/ops/judge/election"
 	"theseus/internal/ops/judge/safety"
-	"theseus/internal/ops/run/startgate"
+	"theseus/internal/ops/run/control"
 )
 
 // startGate returns a gate for which the logs of some members count.
-func (f *fleet) startGate(names []string) *startgate.Gate {
-	return &startgate.Gate{Hosts: f.hosts(), Names: names, File: f.file, Limits: f.check.Limits, Screen: f.show,
-		Interrupted: f.interrupted}
+func (f *fleet) startGate(names []string) *control.Gate {
+	gate := f.control().Gate(names)
+	gate.Interrupted = f.interrupted
+	return gate
 }
 
 // interrupted reports whether the command was asked to end, which the context of a critical step does not show.
@@ -40,16 +41,6 @@ func (o outage) logsThatCount(starting []string) []string {
 	return nil
 }
 
-// restartGate returns the gate for starting again those of an outage's members that ran before it.
-func (o outage) restartGate(ran []string, served bool) *startgate.Gate {
-	if served && !o.log.resumed() { // a quorum has just had every write
-		ran = nil
-	}
-	gate := o.gate(ran)
-	gate.Lenient = true
-	return gate
-}
-
 // startInTurn starts a member that was down before this command, unless that could make a quorum that lacks writes.
 func (r *restarter) startInTurn(ctx context.Context, name string) (text string, err error) {
 	var logs []string
@@ -57,7 +48,7 @@ func (r *restarter) startInTurn(ctx context.Context, name string) (text string, 
 		logs = r.ledger.current(r.fleet.names)
 	}
 	err = r.fleet.startGate(logs).Start(ctx, []string{name}, func([]string) (err error) {
-		text, err = r.check.Start(ctx, name)
+		text, err = r.fleet.control().Start(ctx, name)
 		return err
 	})
 	return text, err

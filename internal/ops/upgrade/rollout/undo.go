@@ -236,7 +236,7 @@ func (u *undoer) abort(ctx context.Context, failed *stepFailed) error {
 func (r *resumer) startAsDefined(ctx context.Context, name string) bool {
 	err := runner.Verify(ctx, []runner.Precondition{r.guard.sameMember(name)})
 	if err == nil {
-		_, err = r.check.Start(ctx, name)
+		_, err = r.fleet.control().Start(ctx, name)
 	}
 	if err != nil {
 		r.show.Note("could not start %s with the program that it has: %s", name, remote.OneLine(err))

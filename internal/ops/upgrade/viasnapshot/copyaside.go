@@ -16,7 +16,7 @@ import (
 func (j Job) copyLabel() string { return j.Label + "-copy" }
 
 // MayCopyAside refuses if a host lacks the space or the tools for [Job.CopyAside]. It copies and changes nothing, and
-// the members may be running. Like CopyAside, it needs only the job's Hosts and Label.
+// the members may be running. Like CopyAside, it needs only the job's Control and Label.
 func (j Job) MayCopyAside(ctx context.Context) error {
 	_, err := j.toCopy(ctx)
 	return err
@@ -47,7 +47,7 @@ func (j Job) toCopy(ctx context.Context) ([]site, error) {
 
 func (j Job) isCopied(ctx context.Context, name string) bool {
 	var p hostdata.Progress
-	err := j.Hosts.WithData(ctx, name, func(dir hostdata.Dir) (err error) {
+	err := j.Control.Hosts.WithData(ctx, name, func(dir hostdata.Dir) (err error) {
 		p, err = dir.Progress(ctx, j.copyLabel())
 		return err
 	})
@@ -58,7 +58,7 @@ func (j Job) isCopied(ctx context.Context, name string) bool {
 // member without data has none. It may be repeated: it then copies only what has changed, and keeps the earlier copy.
 func (j Job) CopyAside(ctx context.Context) (map[string]string, error) {
 	// What a killed command has half copied must not count as used space. A host that fails is reported below.
-	_ = j.swap().Discard(ctx, inventory.Names(j.Hosts.Inventory), j.copyLabel())
+	_ = j.swap().Discard(ctx, inventory.Names(j.Control.Hosts.Inventory), j.copyLabel())
 	sites, err := j.toCopy(ctx)
 	if err != nil {
 		return nil, err

@@ -21,6 +21,7 @@ import (
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/observe/survey"
+	"theseus/internal/ops/run/control"
 	"theseus/test/harness/cluster"
 	"theseus/test/harness/tier"
 )
@@ -125,9 +126,8 @@ func (w wreck) job(minor int) Job {
 		inv.Members = append(inv.Members, inventory.Member{Name: m.Name, Endpoint: m.ClientURL(), Host: spec})
 	}
 	return Job{
-		Hosts: survey.Opened(inv, hosts), Label: "L", Etcd: version.V(3, minor, 0),
+		Control: control.Members{Hosts: survey.Opened(inv, hosts), Limits: inventory.DefaultLimits}, Label: "L", Etcd: version.V(3, minor, 0),
 		RemovedV2: func() (*v2tree.Tree, error) { return nil, nil },
-		Stop:      func(context.Context, string) error { return nil },
 	}
 }
 

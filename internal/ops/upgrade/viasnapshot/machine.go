@@ -28,7 +28,7 @@ type Machine interface {
 	NewMemberID() uint64
 }
 
-func (j Job) machine() Machine { return inventory.Part[Machine](j.Hosts.Inventory, local{}) }
+func (j Job) machine() Machine { return inventory.Part[Machine](j.Control.Hosts.Inventory, local{}) }
 
 // local is the machine on which this program runs.
 type local struct{}

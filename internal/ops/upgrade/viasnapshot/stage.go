@@ -25,23 +25,20 @@ import (
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/output/progress"
+	"theseus/internal/ops/run/control"
 	"theseus/internal/statemachine/member"
 )
 
 // Job is one attempt, on all members of an inventory.
 type Job struct {
-	Hosts survey.Hosts
-	Label string          // of the attempt's directories on the hosts
-	Etcd  version.Version // the oldest release that will start on the data
+	Control control.Members
+	Label   string          // of the attempt's directories on the hosts
+	Etcd    version.Version // the oldest release that will start on the data
 	// Runs has the etcd release of each member's program, or zero for Theseus or an unknown one. It decides only the
 	// few entries on which releases differ, and is ignored if that release cannot have run on the data.
 	Runs map[string]version.Version
 	// RemovedV2 returns the v2 keys that the upgrade has removed, or nil.
 	RemovedV2 func() (*v2tree.Tree, error)
-	// Stop stops a member, and keeps its supervisor from starting it.
-	Stop func(ctx context.Context, name string) error
-	// Command returns a command line of `theseus cluster`, for advice.
-	Command func(ctx context.Context, words ...string) advice.Next
 }
 
 // Staged describes an upload. It is stored in the journal.
@@ -65,7 +62,7 @@ func names(sites []site) []string { return lists.Map(sites, func(s site) string 
 
 // sites reads the hosts.
 func (j Job) sites(ctx context.Context) (all []site, err error) {
-	for _, h := range j.Hosts.All(ctx, survey.Data) {
+	for _, h := range j.Control.Hosts.All(ctx, survey.Data) {
 		if h.DataErr != nil {
 			return nil, fmt.Errorf("%s: %w", h.Name, h.DataErr)
 		}
@@ -80,7 +77,7 @@ func (j Job) withRoom(ctx context.Context, use func(sites []site, work string) e
 	if err != nil {
 		return err
 	}
-	return j.machine().WithWork(j.Hosts.Inventory.State, func(work string) error {
+	return j.machine().WithWork(j.Control.Hosts.Inventory.State, func(work string) error {
 		var total int64
 		for _, s := range sites {
 			total += s.Usage.Bytes
@@ -139,7 +136,7 @@ func (j Job) sample(ctx context.Context, sites []site, views []facts.Member, wor
 }
 
 func (j Job) download(ctx context.Context, from facts.Member, file string) error {
-	client, err := j.Hosts.Inventory.Client(from.Endpoint)
+	client, err := j.Control.Hosts.Inventory.Client(from.Endpoint)
 	if err != nil {
 		return err
 	}
@@ -198,8 +195,8 @@ func (j Job) TryUpload(ctx context.Context) error {
 const trialLabel = "rollback-trial"
 
 func (j Job) eachDir(ctx context.Context, members []string, f func(name string, dir hostdata.Dir) error) error {
-	return swap.Each(members, func(name string) error {
-		return j.Hosts.WithData(ctx, name, func(dir hostdata.Dir) error { return f(name, dir) })
+	return control.Each(members, func(name string) error {
+		return j.Control.Hosts.WithData(ctx, name, func(dir hostdata.Dir) error { return f(name, dir) })
 	})
 }
 
@@ -223,12 +220,12 @@ func (j Job) readSource(ctx context.Context, sites []site, work string) (source,
 	if err := cmp.Or(context.Cause(ctx), j.machine().Compare(ctx, replayed(sites))); err != nil {
 		return source{}, err
 	}
-	return choose(sites, func(words ...string) advice.Next { return j.Command(ctx, words...) })
+	return choose(sites, func(words ...string) advice.Next { return advice.ClusterCommand(j.Control.File, words...) })
 }
 
 // read copies a site's data to local, and applies its log there.
 func (j Job) read(ctx context.Context, s *site, local string, releases map[string]version.Version) error {
-	err := j.Hosts.WithData(ctx, s.Name, func(dir hostdata.Dir) error {
+	err := j.Control.Hosts.WithData(ctx, s.Name, func(dir hostdata.Dir) error {
 		if s.Active() {
 			return dir.FetchLive(ctx, local)
 		}
@@ -249,7 +246,7 @@ func (j Job) read(ctx context.Context, s *site, local string, releases map[strin
 // Stage rebuilds the data of the stopped members, and uploads it beside theirs. reached is a revision that the cluster
 // has reported. It may be repeated until [Job.Switch] is called.
 func (j Job) Stage(ctx context.Context, reached int64) (up Staged, err error) {
-	if err := j.machine().RemoveStaleWork(j.Hosts.Inventory.State); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := j.machine().RemoveStaleWork(j.Control.Hosts.Inventory.State); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return up, err
 	}
 	err = j.withRoom(ctx, func(sites []site, work string) error {

@@ -13,6 +13,7 @@ import (
 	"theseus/internal/ops/host/hostdata"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/judge/verdict"
+	"theseus/internal/ops/run/control"
 )
 
 // HasQuorum reports whether the named members include most voters.
@@ -28,7 +29,7 @@ func (up Staged) HasQuorum(members []string) bool {
 
 // swap returns the operations on the members' data.
 func (j Job) swap() swap.Swap {
-	return swap.Swap{Hosts: j.Hosts, Label: j.Label, Stop: j.Stop, Members: inventory.Names(j.Hosts.Inventory)}
+	return swap.Swap{Control: j.Control, Label: j.Label, Members: inventory.Names(j.Control.Hosts.Inventory)}
 }
 
 func (j Job) lookAtAll(ctx context.Context) []swap.State {
@@ -74,7 +75,7 @@ func (j Job) MaySwitch(ctx context.Context, up Staged) error {
 func (j Job) Switch(ctx context.Context, up Staged) (aside string, err error) {
 	w := j.swap()
 	activate := func(reexamine func(context.Context, string) (hostdata.Fingerprint, error)) error {
-		return swap.Each(w.Members, func(name string) error {
+		return control.Each(w.Members, func(name string) error {
 			done, err := w.Activate(ctx, name, up.Members[name].Old, reexamine)
 			if name == w.Members[0] {
 				aside = done.Aside
@@ -101,7 +102,7 @@ func (j Job) Revert(ctx context.Context, up Staged) (failed map[string]error, er
 	if up.Members != nil {
 		w.Begun, w.ReadLog = w.Members, j.readLog
 		w.Learners = lists.Filter(w.Members, func(name string) bool { return up.Members[name].Learner })
-		_ = w.StopAll(ctx, j.Switched(ctx)) // one that goes on running counts against the put-back
+		_ = j.Control.StopAll(ctx, j.Switched(ctx), "") // one that goes on running counts against the put-back
 		order, err := w.CheckUnused(ctx)
 		if err != nil {
 			return nil, err
@@ -118,7 +119,7 @@ func (j Job) Revert(ctx context.Context, up Staged) (failed map[string]error, er
 // readLog is [swap.Swap.ReadLog].
 func (j Job) readLog(ctx context.Context, s swap.State) (rebuild.Log, error) {
 	one := site{Host: s.Host}
-	err := rebuild.WithWorkDir(j.Hosts.Inventory.State, func(work string) error {
+	err := rebuild.WithWorkDir(j.Control.Hosts.Inventory.State, func(work string) error {
 		return j.read(ctx, &one, filepath.Join(work, "copy"), nil)
 	})
 	return one.log, err

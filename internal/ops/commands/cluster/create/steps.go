@@ -13,10 +13,10 @@ import (
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/commands/cluster/provision"
 	"theseus/internal/ops/commands/cluster/startstop"
-	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/observe/survey"
+	"theseus/internal/ops/run/control"
 	"theseus/internal/ops/run/health"
 	"theseus/internal/ops/run/journal"
 	"theseus/internal/ops/run/runner"
@@ -189,22 +189,15 @@ func (s setup) start(ctx context.Context, run *frame.Run) (string, error) {
 			return "", err
 		}
 	}
-	return "started", onEach(s.Members, func(m provision.Member) error {
-		x, err := run.Host(m.Name)
-		if err == nil {
-			c := health.Checker{Hosts: map[string]executor.Executor{m.Name: x}, Limits: run.Limits}
-			_, err = c.Start(ctx, m.Name)
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", m.Name, err)
-		}
-		return nil
+	return "started", control.Each(s.names(), func(name string) error {
+		_, err := run.Control().Start(ctx, name)
+		return err
 	})
 }
 
 func (s setup) verify(ctx context.Context, run *frame.Run) (string, error) {
 	// A host may have rebooted since an interrupted run started its member.
-	if startstop.Alive(ctx, run, s.names()) != nil {
+	if run.Control().Exited(ctx, s.names()...) != nil {
 		err := s.checkStart(ctx, run)
 		if err == nil {
 			_, err = s.start(ctx, run)

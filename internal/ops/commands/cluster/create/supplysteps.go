@@ -114,11 +114,8 @@ func (l lack) endCrashLoop(ctx context.Context, env *frame.Env) error {
 }
 
 func (l lack) stop(ctx context.Context, env *frame.Env) error {
-	x, err := env.Host(l.Member.Name)
-	if err != nil {
-		return err
-	}
-	return x.Stop(ctx)
+	_, err := env.Control().Stop(ctx, l.Member.Name)
+	return err
 }
 
 func (l lack) define(ctx context.Context, run *frame.Run) error {

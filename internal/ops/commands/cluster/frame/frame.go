@@ -32,6 +32,7 @@ import (
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/output/human"
+	"theseus/internal/ops/run/control"
 	"theseus/internal/ops/run/display"
 	"theseus/internal/ops/run/journal"
 	"theseus/internal/ops/run/peercheck"
@@ -147,6 +148,11 @@ func (e *Env) Hosts() survey.Hosts {
 	return survey.Hosts{Inventory: e.Inventory, Open: e.Host, Controlling: true}
 }
 
+// Control stops and starts the members.
+func (e *Env) Control() control.Members {
+	return control.Members{Hosts: e.Hosts(), File: e.File, Limits: e.Limits}
+}
+
 // Judge applies the rules to an observation of the cluster.
 func (e *Env) Judge(ctx context.Context, c survey.Cluster) safety.Judge {
 	if c.ID != 0 {
@@ -211,6 +217,13 @@ type Run struct {
 
 	restarted  map[string]time.Time // by this process
 	shortfalls []outcome.Gap        // of the goal
+}
+
+// Control stops and starts the members, and shows that.
+func (r *Run) Control() control.Members {
+	m := r.Env.Control()
+	m.Screen = r.Screen
+	return m
 }
 
 // AddGap records that the run will not be complete, even if all its steps succeed. It is not durable, so call it

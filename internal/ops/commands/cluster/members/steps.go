@@ -24,6 +24,7 @@ import (
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/observe/survey"
+	"theseus/internal/ops/run/control"
 	"theseus/internal/ops/run/health"
 )
 
@@ -132,7 +133,7 @@ func (s *step) atLeader(ctx context.Context, r roster, request func(context.Cont
 	return probe.WithClient(ctx, s.env.Inventory, probe.AskTimeout, request, r.Leader.View.Endpoint)
 }
 
-// checker checks the given members, and can stop and start the step's member.
+// checker checks the given members, and can await the step's member.
 func (s *step) checker(views []facts.Member) *health.Checker {
 	c := &health.Checker{Probe: s.probe, Limits: s.env.Limits, Display: s.run.Screen, Compared: s.run.Compared}
 	c.Names = lists.Filter(health.Names(views), s.probe.Knows)
@@ -140,6 +141,12 @@ func (s *step) checker(views []facts.Member) *health.Checker {
 		c.Hosts = map[string]executor.Executor{s.name: x}
 	}
 	return c
+}
+
+func (s *step) control() control.Members {
+	m := s.run.Control()
+	m.Hosts = s.hosts()
+	return m
 }
 
 // fits refuses a definition that no longer fits the plan.
@@ -277,7 +284,7 @@ func (s *step) stop(ctx context.Context) (string, error) {
 // halt stops the step's member without a check, and keeps its supervisor from starting it again.
 func (s *step) halt(ctx context.Context) (string, error) {
 	defer s.probe.Stopped(s.name)
-	return s.checker(nil).Stop(ctx, s.name)
+	return s.control().Stop(ctx, s.name)
 }
 
 // remove removes a member and clears its alarms, which would otherwise outlive it.
@@ -381,7 +388,7 @@ func (s *step) launch(ctx context.Context, d definition) (string, error) {
 		}
 	}
 	s.run.Restarting(s.name)
-	return s.checker(nil).Start(ctx, s.name)
+	return s.control().Start(ctx, s.name)
 }
 
 // servesSoon waits up to rejoinPause for the step's member to serve.

@@ -189,7 +189,7 @@ func (s *step) startAgain(ctx context.Context) (string, error) {
 	if d.Running {
 		s.servesSoon(ctx) // gives a member that is on its way down the time to exit
 	}
-	if _, err := s.checker(nil).Start(ctx, s.name); err != nil {
+	if _, err := s.control().Start(ctx, s.name); err != nil {
 		return "", err
 	}
 	return s.pause(ctx)

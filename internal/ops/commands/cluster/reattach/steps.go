@@ -45,22 +45,17 @@ func (job) Do(ctx context.Context, run *frame.Run, s frame.Step) (string, error)
 		names := lists.Map(lists.Filter(moves, move.returns), func(m move) string { return m.Name })
 		return startstop.AwaitHealthy(ctx, run, names, run.Limits.Catchup)
 	}
-	x, err := run.Host(s.Member)
-	if err != nil {
-		return "", err
-	}
-	c := health.Checker{Hosts: map[string]executor.Executor{s.Member: x}, Limits: run.Limits, Display: run.Screen}
 	switch m, _ := find(moves, s.Member); s.Kind {
 	case kindTry:
 		return m.tryVolume(ctx, run)
 	case kindStop:
-		return c.Stop(ctx, s.Member)
+		return run.Control().Stop(ctx, s.Member)
 	case kindAside:
 		return m.setAside(ctx, run)
 	case kindAttach:
 		return m.attach(ctx, run)
 	case kindStart:
-		return c.Start(ctx, s.Member)
+		return run.Control().Start(ctx, s.Member)
 	}
 	return "", frame.UnknownKind(s.Kind)
 }

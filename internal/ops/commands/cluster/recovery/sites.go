@@ -14,6 +14,7 @@ import (
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/observe/survey"
+	"theseus/internal/ops/run/control"
 )
 
 const (
@@ -27,7 +28,7 @@ const (
 
 // each calls f for all names at the same time.
 func each(names []string, f func(i int, name string) error) error {
-	return dataswap.Each(names, func(name string) error { return f(slices.Index(names, name), name) })
+	return control.Each(names, func(name string) error { return f(slices.Index(names, name), name) })
 }
 
 // hosts reaches the members' data, and stops and starts them without a quorum.
@@ -112,9 +113,15 @@ func glimpse(ctx context.Context, env *frame.Env, depth survey.Depth, planned []
 	return sites
 }
 
+func (w swap) control() control.Members {
+	m := w.Control()
+	m.Hosts = hosts(w.Env)
+	return m
+}
+
 // onHosts returns the operations on the members' data.
 func (w swap) onHosts() dataswap.Swap {
-	return dataswap.Swap{Hosts: hosts(w.Env), Label: w.Label(), Stop: w.stop, Leader: w.leader}
+	return dataswap.Swap{Control: w.control(), Label: w.Label()}
 }
 
 // look asks the host of one member about its data and this run's progress. DataErr covers both.

@@ -15,13 +15,12 @@ import (
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/data/rebuild"
 	dataswap "theseus/internal/ops/data/swap"
-	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/hostdata"
 	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/output/progress"
-	"theseus/internal/ops/run/health"
+	"theseus/internal/ops/run/control"
 	"theseus/internal/statemachine/member"
 )
 
@@ -172,20 +171,7 @@ func (w swap) stopAll(ctx context.Context) (string, error) {
 		return "", err
 	}
 	*w.examined = true
-	all := strings.Join(w.Members, ", ")
-	w.Waiting("stopping %s", all)
-	return all + " stopped", w.onHosts().StopAll(ctx, w.Members)
-}
-
-// stop does not ask whether the member runs: its supervisor may be about to restart it.
-func (w swap) stop(ctx context.Context, name string) error {
-	x, err := hosts(w.Env).Open(name)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.Limits.Stop)
-	defer cancel()
-	return x.Stop(ctx)
+	return strings.Join(w.Members, ", ") + " stopped", w.control().StopAll(ctx, w.Members, w.leader)
 }
 
 // activate gives a member its new data, if its old files are still those that the run has examined. If
@@ -220,7 +206,7 @@ func (w swap) reexamine(ctx context.Context, name string) (hostdata.Fingerprint,
 
 // start starts the members together, because a supervisor may wait until its member has a quorum.
 func (w swap) start(ctx context.Context) (string, error) {
-	return strings.Join(w.Members, ", ") + " started", each(w.Members, func(_ int, name string) error {
+	return strings.Join(w.Members, ", ") + " started", control.Each(w.Members, func(name string) error {
 		return w.startIf(ctx, name, w.checkInstalled)
 	})
 }
@@ -254,8 +240,6 @@ func (w swap) startIf(ctx context.Context, name string, check func(context.Conte
 	if err := cmp.Or(s.DataErr, check(ctx, s)); err != nil {
 		return err
 	}
-	x, _ := hosts(w.Env).Open(name) // look has used it
-	checker := health.Checker{Hosts: map[string]executor.Executor{name: x}, Display: w.Screen}
-	_, err := checker.Start(ctx, name)
+	_, err := w.control().Start(ctx, name)
 	return err
 }

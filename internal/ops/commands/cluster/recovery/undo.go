@@ -22,8 +22,6 @@ import (
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/observe/survey"
-	"theseus/internal/ops/run/health"
-	"theseus/internal/ops/run/startgate"
 )
 
 // The steps of an undo.
@@ -223,7 +221,7 @@ func (w swap) restart(ctx context.Context) (string, error) {
 	}
 	members := slices.Sorted(maps.Keys(w.wasUp))
 	check := func(ctx context.Context, s site) error { return w.checkAsBefore(ctx, s, w.wasUp[s.Name]) }
-	start := func(_ int, name string) error {
+	return strings.Join(members, ", ") + " started", w.control().UndoGate(members, false).StartEach(ctx, members, func(name string) error {
 		err := w.startIf(ctx, name, check)
 		if e, ok := errors.AsType[*executor.StartError](err); ok && e.Cause == executor.Exited && !w.wasUp[name] {
 			return nil // it has no data, and is back in its crash loop
@@ -234,10 +232,8 @@ func (w swap) restart(ctx context.Context) (string, error) {
 		if err := probe.Pause(ctx, openTime); err != nil {
 			return err
 		}
-		return w.checkRuns(ctx, name)
-	}
-	gate := startgate.Gate{Hosts: hosts(w.Env), Names: members, File: w.File, Limits: w.Limits, Screen: w.Screen, Lenient: true}
-	return strings.Join(members, ", ") + " started", gate.Start(ctx, members, func(group []string) error { return each(group, start) })
+		return w.control().Exited(ctx, name) // it need not serve, because the old cluster may have no quorum
+	})
 }
 
 // pods returns the executors of the members that stay stopped until they are released.
@@ -286,12 +282,3 @@ func (w swap) checkAsBefore(ctx context.Context, s site, hadWAL bool) error {
 // openTime is how long an undo watches a member that it has started. One that refuses its data has exited
 // by then.
 const openTime = time.Second
-
-// checkRuns does not wait for the member to serve, because the old cluster may have no quorum.
-func (w swap) checkRuns(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, probe.HostTimeout)
-	defer cancel()
-	x, _ := hosts(w.Env).Open(name) // Alive reports a host that it lacks
-	_, err := health.Alive(ctx, x, name, map[string]bool{})
-	return err
-}

@@ -6,14 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"theseus/internal/base/lists"
 	"theseus/internal/etcd/facts"
 	"theseus/internal/ops/client/remote"
 	dataswap "theseus/internal/ops/data/swap"
-	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/observe/survey"
@@ -65,7 +63,7 @@ func (sc scope) withoutLogin(r *safety.Result) {
 func (w swap) awaitVoters(ctx context.Context) error {
 	voters := w.voting(w.Members)
 	for _, name := range voters {
-		err := health.Wait(ctx, w.Limits.Catchup, w.Screen, func() error { return w.checkServes(ctx, name) })
+		err := w.control().Await(ctx, []string{name}, w.Limits.Catchup, func() error { return w.checkServes(ctx, name) })
 		if errors.Is(err, health.ErrTimedOut) { // a member with other data may be what it lacks for a quorum
 			if i := slices.IndexFunc(w.lookAt(ctx, voters), site.runsOtherData); i >= 0 {
 				return fmt.Errorf("%s: %w", voters[i], dataswap.ErrOtherData)
@@ -84,15 +82,7 @@ func (w swap) checkServes(ctx context.Context, name string) error {
 	if err == nil || remote.Denied(err) {
 		return nil
 	}
-	return cmp.Or(w.checkExited(ctx, name), fmt.Errorf("%s does not serve: %w", name, err))
-}
-
-// checkExited returns a final error if the member's host reports that it has exited.
-func (w swap) checkExited(ctx context.Context, name string) error {
-	if exited, ok := errors.AsType[*executor.StartError](w.checkRuns(ctx, name)); ok {
-		return health.Final(fmt.Errorf("%s; its log ends: %s", exited.Why, strings.Join(w.LastLines(name), " ")))
-	}
-	return nil
+	return fmt.Errorf("%s does not serve: %w", name, err)
 }
 
 func (w swap) awaitStandbys(ctx context.Context, client *probe.Client, revision int64) error {
@@ -134,7 +124,7 @@ func (w swap) compareHashes(ctx context.Context, checker *health.Checker, b buil
 	if len(voters) == 1 {
 		healthy, theirs = "1 member serves", "its hash equals"
 	}
-	equal, err := dataswap.SameAsSource(ctx, checker, voters, b.Result, w.checkExited)
+	equal, err := dataswap.SameAsSource(ctx, w.control(), checker.Probe, voters, b.Result)
 	switch {
 	case errors.As(err, new(dataswap.DifferentError)):
 		return "", fmt.Errorf("%w: abandon this run, and replace that member", err)

@@ -62,7 +62,7 @@ type destroyJob struct {
 	name                 string
 	deleteData, noBackup bool
 	gone, hosts          []string
-	restarted            []string // by the undo of this process
+	undo                 startstop.UndoStop
 }
 
 // Request implements frame.Job.
@@ -240,8 +240,7 @@ func (j *destroyJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (stri
 	case kindBackup:
 		return lastBackup(ctx, run, j.deleteData)
 	case kindStop:
-		ctx = context.WithoutCancel(ctx) // an undo must not find a member on its way down
-		return "stopped", errors.Join(wait.Collect(all, func(m installed) error { return m.stop(ctx, run) })...)
+		return "stopped", stopAll(ctx, run, all...)
 	case kindService:
 		if run.Inventory.BackupService == nil {
 			return "already done", nil
@@ -255,20 +254,8 @@ func (j *destroyJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (stri
 		return cleanFormer(ctx, run, s, j.fate())
 	case kindUninstall:
 		return m.uninstall(ctx, run, j.fate())
-	case kindStart:
-		c, err := m.checker(run)
-		if err != nil {
-			return "", err
-		}
-		result, err := c.Start(ctx, m.Name)
-		if err == nil {
-			j.restarted = append(j.restarted, m.Name)
-		}
-		return result, err
-	case kindVerify:
-		return startstop.Watch(ctx, run, j.restarted)
 	}
-	return "", frame.UnknownKind(s.Kind)
+	return j.undo.Do(ctx, run, s)
 }
 
 func lastBackup(ctx context.Context, run *frame.Run, deletes bool) (string, error) {
@@ -360,19 +347,13 @@ func (j *destroyJob) checkSame(ctx context.Context, run *frame.Run, name string)
 func (*destroyJob) Outdated(context.Context, *frame.Run) (string, error) { return "", nil }
 
 // Undo implements frame.Guard. Until something has been removed, it starts the members again.
-func (*destroyJob) Undo(_ context.Context, run *frame.Run, _ frame.Ending) (steps []frame.Step, err error) {
+func (j *destroyJob) Undo(ctx context.Context, run *frame.Run, _ frame.Ending) ([]frame.Step, error) {
 	if !run.Reached(kindStop) || run.Reached(kindService) || run.Reached(kindUninstall) {
 		return nil, nil
 	}
 	var all []installed
-	err = run.Plan.ReadData(&all)
-	for _, m := range all {
-		if m.Running {
-			steps = append(steps, frame.Step{Kind: kindStart, Member: m.Name, Why: "start it again", Settles: true})
-		}
-	}
-	if len(steps) > 0 {
-		steps = append(steps, frame.Step{Kind: kindVerify, Why: "check that they stay up"})
-	}
-	return steps, err
+	err := run.Plan.ReadData(&all)
+	ran := lists.Filter(all, func(m installed) bool { return m.Running })
+	_, served := run.LastJudged().Serving()
+	return j.undo.Steps(ctx, run, lists.Map(ran, func(m installed) string { return m.Name }), served), err
 }

@@ -6,12 +6,14 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
 	"time"
 
 	"theseus/internal/base/advice"
+	"theseus/internal/base/wait"
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/commands/cluster/backupservice"
 	"theseus/internal/ops/commands/cluster/frame"
@@ -22,7 +24,6 @@ import (
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/observe/survey"
-	"theseus/internal/ops/run/health"
 )
 
 // The kinds of steps. They are stored in plan.json.
@@ -32,8 +33,7 @@ const (
 	kindService   frame.Kind = backupservice.KindEnd
 	kindUninstall frame.Kind = "uninstall"
 	kindUnlist    frame.Kind = "unlist"
-	kindStart     frame.Kind = "start"  // only undoes a run
-	kindVerify    frame.Kind = "verify" // likewise
+	kindStart     frame.Kind = "start" // only undoes a run
 )
 
 // installed is a member as its host has it. Without a Claim, create has nothing there.
@@ -140,29 +140,26 @@ func (m installed) warnOfOtherDisks(p *frame.Plan, who string) {
 	}
 }
 
-func (m installed) checker(run *frame.Run) (health.Checker, error) {
-	x, err := run.Host(m.Name)
-	return health.Checker{Hosts: map[string]executor.Executor{m.Name: x}, Limits: run.Limits}, err
-}
-
-// stop stops m, if its host still has it.
-func (m installed) stop(ctx context.Context, run *frame.Run) error {
-	return withMachine(ctx, run.Env, m.Member, func(ctx context.Context, machine provision.Machine) error {
-		found, err := machine.Survey(ctx)
-		if err != nil || !found.Owned(m.Member) || (found.Defined == "" && m.Kind != executor.KindProcess) {
+// stopAll stops those of some members that their hosts still have.
+func stopAll(ctx context.Context, run *frame.Run, all ...installed) error {
+	names, errs := make([]string, len(all)), make([]error, len(all))
+	wait.Each(len(all), func(i int) {
+		m := all[i]
+		errs[i] = withMachine(ctx, run.Env, m.Member, func(ctx context.Context, machine provision.Machine) error {
+			found, err := machine.Survey(ctx)
+			if err == nil && found.Owned(m.Member) && (found.Defined != "" || m.Kind == executor.KindProcess) {
+				names[i] = m.Name
+			}
 			return err
-		}
-		c, err := m.checker(run)
-		if err == nil {
-			_, err = c.Stop(ctx, m.Name)
-		}
-		return err
+		})
 	})
+	names = slices.DeleteFunc(names, func(name string) bool { return name == "" })
+	return errors.Join(append(errs, run.Control().StopAll(ctx, names, run.LastJudged().Leader.View.Name))...)
 }
 
 // uninstall takes m off its host, and verifies that.
 func (m installed) uninstall(ctx context.Context, run *frame.Run, fate provision.DataFate) (result string, err error) {
-	if err := m.stop(ctx, run); err != nil { // its host may have rebooted
+	if err := stopAll(ctx, run, m); err != nil { // its host may have rebooted
 		return "", err
 	}
 	err = withMachine(ctx, run.Env, m.Member, func(ctx context.Context, machine provision.Machine) error {

@@ -17,11 +17,13 @@ import (
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/survey"
-	"theseus/internal/ops/run/startgate"
+	"theseus/internal/ops/run/control"
 )
 
-func newGate(env *frame.Env, names []string, lenient bool) *startgate.Gate {
-	return &startgate.Gate{Hosts: env.Hosts(), Names: names, File: env.File, Limits: env.Limits, Lenient: lenient}
+func newGate(env *frame.Env, names []string, lenient bool) *control.Gate {
+	gate := env.Control().Gate(names)
+	gate.Lenient = lenient
+	return gate
 }
 
 // startData is what the plan of a start stores.
@@ -83,23 +85,18 @@ func (j *startJob) order(ctx context.Context, env *frame.Env, judge safety.Judge
 	return nil
 }
 
-// reorder numbers the steps of a plan afresh, with the starts in the order of names.
+// reorder numbers the steps of a plan afresh, with the leading starts in the order of names.
 func reorder(p *frame.Plan, names []string) {
 	steps := p.Steps
-	sortStarts(steps, names)
+	slices.SortFunc(steps[:len(names)], func(a, b frame.Step) int {
+		return cmp.Compare(slices.Index(names, a.Member), slices.Index(names, b.Member))
+	})
 	p.Steps = nil
 	p.Add(steps...)
 }
 
-// sortStarts sorts the leading steps, which start the named members.
-func sortStarts(steps []frame.Step, names []string) {
-	slices.SortFunc(steps[:len(names)], func(a, b frame.Step) int {
-		return cmp.Compare(slices.Index(names, a.Member), slices.Index(names, b.Member))
-	})
-}
-
 // resumedGate returns the gate of a stored plan. Up to 0.9.0, plans name no logs.
-func (j *startJob) resumedGate(run *frame.Run) (*startgate.Gate, error) {
+func (j *startJob) resumedGate(run *frame.Run) (*control.Gate, error) {
 	data := startData{Logs: slices.Concat(started(run.Plan.Steps), run.Plan.Result.Others)}
 	if len(run.Plan.Data) > 0 {
 		if err := run.Plan.ReadData(&data); err != nil {
@@ -110,12 +107,12 @@ func (j *startJob) resumedGate(run *frame.Run) (*startgate.Gate, error) {
 }
 
 // startThrough starts a member once a gate lets it.
-func startThrough(ctx context.Context, run *frame.Run, gate *startgate.Gate, name string) (text string, err error) {
-	gate.Screen = run.Screen
+func startThrough(ctx context.Context, run *frame.Run, gate *control.Gate, name string) (text string, err error) {
+	gate.Members.Screen = run.Screen
 	err = gate.Start(ctx, []string{name}, func(group []string) error {
 		var errs []error
 		for _, member := range group {
-			result, err := job{}.Do(ctx, run, frame.Step{Kind: kindStart, Member: member})
+			result, err := gate.Members.Start(ctx, member)
 			text, errs = cmp.Or(text, result), append(errs, err)
 		}
 		return errors.Join(errs...)

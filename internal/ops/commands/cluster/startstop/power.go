@@ -8,10 +8,8 @@ import (
 
 	"theseus/internal/base/advice"
 	"theseus/internal/ops/commands/cluster/frame"
-	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/observe/survey"
-	"theseus/internal/ops/run/health"
 	"theseus/internal/ops/run/runner"
 )
 
@@ -34,25 +32,6 @@ func (j job) Request(args []string) ([]string, error) {
 		return []string{"--force"}, nil
 	}
 	return nil, nil
-}
-
-// Do implements frame.Job.
-func (job) Do(ctx context.Context, run *frame.Run, s frame.Step) (string, error) {
-	if s.Kind == kindVerify {
-		return verify(ctx, run)
-	}
-	x, err := run.Host(s.Member)
-	if err != nil {
-		return "", err
-	}
-	c := health.Checker{Hosts: map[string]executor.Executor{s.Member: x}, Limits: run.Limits, Display: run.Screen}
-	switch s.Kind {
-	case kindStart:
-		return c.Start(ctx, s.Member)
-	case kindStop:
-		return c.Stop(ctx, s.Member)
-	}
-	return "", frame.UnknownKind(s.Kind)
 }
 
 // refuseStatefulSet refuses members that Kubernetes would start again.
@@ -78,12 +57,7 @@ func examine(ctx context.Context, env *frame.Env) (safety.Judge, []survey.Host, 
 // CanStart is the precondition of starting a member that does not run.
 func CanStart(env *frame.Env, name string) runner.Precondition {
 	return runner.Precondition{What: name + " can start", Check: func(ctx context.Context) error {
-		h := env.Hosts().One(ctx, survey.Program, name)
-		if h.Running {
-			return nil
-		}
-		h.Sharers = nil // only the member list tells which of them count, and the plan has judged that
-		return env.Judge(ctx, survey.Cluster{}).MayOn(safety.PowerOn, h)
+		return env.Control().MayStart(ctx, env.Judge(ctx, survey.Cluster{}), name)
 	}}
 }
 

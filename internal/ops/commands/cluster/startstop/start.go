@@ -20,9 +20,9 @@ import (
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/survey"
+	"theseus/internal/ops/run/control"
 	"theseus/internal/ops/run/health"
 	"theseus/internal/ops/run/runner"
-	"theseus/internal/ops/run/startgate"
 )
 
 // Start is `theseus cluster start`.
@@ -45,7 +45,7 @@ If the members' logs differ, it starts the newest with a bare quorum, and then t
 
 type startJob struct {
 	job
-	gate *startgate.Gate // nil until the first start of a resumed run
+	gate *control.Gate // nil until the first start of a resumed run
 }
 
 // Plan implements frame.Job.
@@ -151,8 +151,10 @@ func planStart(env *frame.Env, judge safety.Judge, all []survey.Host) (p frame.P
 
 // Do implements frame.Job. A failed step ends the run, so it first starts the plan's remaining members.
 func (j *startJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string, error) {
-	if s.Kind != kindStart {
-		return j.job.Do(ctx, run, s)
+	if s.Kind == kindVerify {
+		return verify(ctx, run)
+	} else if s.Kind != kindStart {
+		return "", frame.UnknownKind(s.Kind)
 	}
 	if j.gate == nil {
 		gate, err := j.resumedGate(run)
@@ -248,9 +250,9 @@ func verify(ctx context.Context, run *frame.Run) (string, error) {
 	if err == nil {
 		err = compareWithStop(ctx, run, names)
 	}
-	if exited, ok := errors.AsType[*exitedError](err); ok {
+	if exited, ok := errors.AsType[*control.ExitError](err); ok {
 		err = fmt.Errorf("%w; check its data directory; if it cannot be made to start, run %s, then %s",
-			err, run.Command("abandon"), run.Command("replace", exited.name))
+			err, run.Command("abandon"), run.Command("replace", exited.Member))
 	}
 	return text, err
 }
@@ -264,7 +266,7 @@ func compareWithStop(ctx context.Context, run *frame.Run, started []string) erro
 	}
 	// Only the started members were seen to serve before this look. Another leader may still be applying its log.
 	if judge.Behind(run.Plan.Result) && slices.Contains(started, judge.Leader.View.Name) {
-		return stopAgain(ctx, run, started, judge.Leader.View.Revision)
+		return stopAgain(ctx, run, started, judge.Leader.View)
 	}
 	stopped := uint64(run.Plan.Result.Cluster)
 	replaced := stopped != 0 && judge.ID != 0 && judge.ID != stopped
@@ -276,15 +278,10 @@ func compareWithStop(ctx context.Context, run *frame.Run, started []string) erro
 }
 
 // stopAgain stops members that serve an older copy of the data, because new writes would hide what it lacks.
-func stopAgain(ctx context.Context, run *frame.Run, names []string, revision int64) error {
+func stopAgain(ctx context.Context, run *frame.Run, names []string, leader facts.Member) error {
 	why := fmt.Sprintf("the cluster is at revision %d, but had reached %d, so its data is an older copy",
-		revision, run.Plan.Result.Revision)
-	var errs []error
-	for _, name := range names {
-		_, err := job{}.Do(context.WithoutCancel(ctx), run, frame.Step{Kind: kindStop, Member: name})
-		errs = append(errs, err)
-	}
-	if err := errors.Join(errs...); err != nil {
+		leader.Revision, run.Plan.Result.Revision)
+	if err := run.Control().StopAll(ctx, names, leader.Name); err != nil {
 		return fmt.Errorf("%s; stop the members before clients write to them, because this command could not: %w", why, err)
 	}
 	return fmt.Errorf("%s; the members are stopped again: correct their data directories, "+
@@ -339,11 +336,10 @@ func Await(
 	defer probe.Close()
 	checker := health.Checker{Probe: probe, Names: names}
 	var login health.LoginWatch
-	return health.Wait(ctx, limit, run.Screen, func() error {
+	return run.Control().Await(ctx, names, limit, func() error {
 		views := checker.Observe(ctx)
 		if waits := pending(views); waits != "" {
-			return cmp.Or(health.Final(Alive(ctx, run, names)), health.Final(run.RefuseLogin(views)), login.Check(views...),
-				errors.New(waits))
+			return cmp.Or(health.Final(run.RefuseLogin(views)), login.Check(views...), errors.New(waits))
 		}
 		return nil
 	})
@@ -360,21 +356,4 @@ func Unsettled(views []facts.Member) string {
 		return "the members have different leaders"
 	}
 	return troubles
-}
-
-// exitedError is the error of a member that has exited since its start.
-type exitedError struct{ name, detail string }
-
-func (e *exitedError) Error() string {
-	return fmt.Sprintf("%s exited after it started (%s)", e.name, e.detail)
-}
-
-// Alive fails if the host of a named member reports that it is not running.
-func Alive(ctx context.Context, run *frame.Run, names []string) error {
-	for _, h := range run.Hosts().Some(ctx, survey.Process, names) {
-		if h.StateErr == nil && !h.Running {
-			return &exitedError{h.Name, h.State.Detail}
-		}
-	}
-	return nil
 }

@@ -2,10 +2,8 @@ package startstop
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/spf13/pflag"
 
@@ -16,10 +14,8 @@ import (
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/survey"
-	"theseus/internal/ops/run/health"
 	"theseus/internal/ops/run/peercheck"
 	"theseus/internal/ops/run/runner"
-	"theseus/internal/ops/run/startgate"
 )
 
 // Stop is `theseus cluster stop`.
@@ -43,10 +39,9 @@ back. A member whose unit is enabled also starts when its host boots.`,
 type stopJob struct {
 	job
 
-	judge     safety.Judge    // as of the first stop of this process
-	stopping  bool            // this process has begun to stop members
-	restarted []string        // by the undo of this process
-	gate      *startgate.Gate // of that undo
+	judge    safety.Judge // as of the first stop of this process
+	stopping bool         // this process has begun to stop members
+	undo     UndoStop
 }
 
 // Plan implements frame.Job.
@@ -159,31 +154,23 @@ const keyRan = "ran/"
 
 // Do implements frame.Job.
 func (j *stopJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string, error) {
-	switch s.Kind {
-	case kindVerify:
-		return Watch(ctx, run, j.restarted)
-	case kindStart:
-		text, err := startThrough(ctx, run, j.gate, s.Member)
-		if err == nil {
-			j.restarted = append(j.restarted, s.Member)
-		}
-		return text, err
-	case kindStop:
-		j.stopping = true
-		if err := run.Keep(j.judge.Cluster); err != nil {
+	if s.Kind != kindStop {
+		return j.undo.Do(ctx, run, s)
+	}
+	j.stopping = true
+	if err := run.Keep(j.judge.Cluster); err != nil {
+		return "", err
+	}
+	m := run.Hosts().One(ctx, survey.Definition, s.Member)
+	if m.StateErr != nil {
+		return "", m.StateErr
+	}
+	if m.Active() {
+		if err := run.Save(keyRan+s.Member, true); err != nil {
 			return "", err
 		}
-		m := run.Hosts().One(ctx, survey.Definition, s.Member)
-		if m.StateErr != nil {
-			return "", m.StateErr
-		}
-		if m.Active() {
-			if err := run.Save(keyRan+s.Member, true); err != nil {
-				return "", err
-			}
-		}
 	}
-	text, err := j.job.Do(ctx, run, s)
+	text, err := run.Control().Stop(ctx, s.Member)
 	if err != nil {
 		return "", err
 	}
@@ -193,22 +180,6 @@ func (j *stopJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string,
 			Name: s.Member, State: safety.Stopped, Written: data.Written, RestoreTerm: data.RestoreTerm,
 		})
 	})
-}
-
-// watchLimit is how long an undo waits for the members that it has started.
-const watchLimit = 15 * time.Second
-
-// Watch fails if one of the named members exits before they are healthy. They need not become healthy,
-// because the cluster may have had no quorum before the stop.
-func Watch(ctx context.Context, run *frame.Run, names []string) (string, error) {
-	if len(names) == 0 {
-		return "no member was started", nil
-	}
-	text, err := AwaitHealthy(ctx, run, names, watchLimit)
-	if errors.Is(err, health.ErrTimedOut) || refusal(err) != nil {
-		return "not healthy yet: " + err.Error(), nil
-	}
-	return text, err
 }
 
 // Outdated implements frame.Guard. Every step examines its member again.
@@ -246,23 +217,13 @@ func (j *stopJob) checkStop(ctx context.Context, env *frame.Env, name string) er
 }
 
 // Undo implements frame.Guard. It starts the members that the run has stopped.
-func (j *stopJob) Undo(ctx context.Context, run *frame.Run, _ frame.Ending) (steps []frame.Step, err error) {
+func (j *stopJob) Undo(ctx context.Context, run *frame.Run, _ frame.Ending) ([]frame.Step, error) {
+	var ran []string
 	for _, s := range run.Plan.Steps {
 		if run.Saved(keyRan + s.Member) {
-			steps = append(steps, frame.Step{Kind: kindStart, Member: s.Member, Why: "start it again", Settles: true})
+			ran = append(ran, s.Member)
 		}
 	}
-	j.gate = newGate(run.Env, nil, true)
-	if len(steps) > 0 {
-		if _, served := j.judge.Serving(); !served { // else a quorum has just had every write
-			for _, h := range run.Hosts().All(ctx, survey.Process) {
-				if h.Running || run.Saved(keyRan+h.Name) {
-					j.gate.Names = append(j.gate.Names, h.Name)
-				}
-			}
-			sortStarts(steps, j.gate.Look(ctx).NewestFirst(started(steps)))
-		}
-		steps = append(steps, frame.Step{Kind: kindVerify, Why: "check that they stay up"})
-	}
-	return steps, nil
+	_, served := j.judge.Serving()
+	return j.undo.Steps(ctx, run, ran, served), nil
 }

@@ -1,4 +1,4 @@
-package health
+package control
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"theseus/internal/ops/host/executor"
+	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/run/display"
 )
 
@@ -24,7 +25,7 @@ func (slowStarter) Start(context.Context) error {
 func TestASlowStartShowsItsAdvice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		c := Checker{Display: display.New(&log, "text"), Hosts: map[string]executor.Executor{"a": slowStarter{}}}
+		c := Members{Screen: display.New(&log, "text"), Hosts: survey.Opened(nil, map[string]executor.Executor{"a": slowStarter{}})}
 		if _, err := c.Start(t.Context(), "a"); err != nil || !strings.Contains(log.String(), "restart its supervisor") {
 			t.Errorf("%v; the log has %q", err, log.String())
 		}

@@ -1,4 +1,4 @@
-package startgate
+package control
 
 import (
 	"context"
@@ -130,7 +130,7 @@ func newModel(indexes []uint64) (*model, *Gate) {
 		c.members, hosts[m.name] = append(c.members, m), m
 		inv.Members = append(inv.Members, inventory.Member{Name: m.name})
 	}
-	return c, &Gate{Hosts: survey.Opened(inv, hosts), Names: inventory.Names(inv), Limits: inventory.DefaultLimits}
+	return c, Members{Hosts: survey.Opened(inv, hosts), Limits: inventory.DefaultLimits}.Gate(inventory.Names(inv))
 }
 
 func TestStart(t *testing.T) {

@@ -1,6 +1,4 @@
-// Package startgate reads the members' logs from their hosts, and holds a member back until package election lets it
-// start. It asks no member, so it needs no login and no certificate.
-package startgate
+package control
 
 import (
 	"cmp"
@@ -12,11 +10,7 @@ import (
 	"time"
 
 	"theseus/internal/base/lists"
-	"theseus/internal/etcd/facts"
-	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/judge/election"
-	"theseus/internal/ops/observe/survey"
-	"theseus/internal/ops/run/display"
 	"theseus/internal/ops/run/health"
 )
 
@@ -27,13 +21,11 @@ const (
 	slowBytes = 10_000_000
 )
 
-// Gate decides when members may start. It remembers their logs, so one serves a whole command.
+// Gate reads the members' logs from their hosts, and holds a member back until package election lets it start. That
+// needs no login and no certificate. It remembers the logs, so one serves a whole command.
 type Gate struct {
-	Hosts  survey.Hosts
-	Names  []string // the members whose logs count, whether or not they are to start
-	File   string   // of the inventory, for advice
-	Limits facts.Limits
-	Screen *display.Screen // may be nil
+	Members Members
+	Names   []string // the members whose logs count, whether or not they are to start
 
 	// Interrupted, if set, ends a wait that has had the time for an election. It is for a context that cannot end.
 	Interrupted func() bool
@@ -49,7 +41,7 @@ type Gate struct {
 
 // Order returns the groups in which the members would start, or refuses. It changes nothing.
 func (g *Gate) Order(ctx context.Context, pending []string) (groups [][]string, err error) {
-	err = health.Poll(ctx, ElectionTime, g.Screen, func() error {
+	err = health.Poll(ctx, ElectionTime, g.Members.Screen, func() error {
 		f := g.Look(ctx)
 		var risk *election.Risk
 		switch groups, risk = f.Order(pending); {
@@ -57,9 +49,9 @@ func (g *Gate) Order(ctx context.Context, pending []string) (groups [][]string, 
 			groups = append(groups, without(f.NewestFirst(pending), slices.Concat(groups...)))
 			return nil
 		case f.Contested(): // the newest log may be that of a leader which has just ended
-			return risk.Refusal(g.File)
+			return risk.Refusal(g.Members.File)
 		}
-		return health.Final(risk.Refusal(g.File))
+		return health.Final(risk.Refusal(g.Members.File))
 	})
 	return groups, cmp.Or(context.Cause(ctx), err)
 }
@@ -98,6 +90,11 @@ func (g *Gate) Start(ctx context.Context, pending []string, start func(group []s
 	return errors.Join(errs...)
 }
 
+// StartEach is [Gate.Start] with a function that starts one member.
+func (g *Gate) StartEach(ctx context.Context, pending []string, start func(name string) error) error {
+	return g.Start(ctx, pending, func(group []string) error { return Each(group, start) })
+}
+
 // stuckError names a member that keeps a bare quorum from electing the newest log.
 type stuckError string
 
@@ -108,12 +105,12 @@ func (g *Gate) next(ctx context.Context, pending []string) (start []string, err 
 	if g.gaveUp {
 		return pending, nil
 	}
-	limit, began := g.Limits.Catchup, time.Now()
+	limit, began := g.Members.Limits.Catchup, time.Now()
 	if g.Lenient {
 		limit = ElectionTime
 	}
 	progress := false
-	err = health.Retry(ctx, limit, g.Screen, func() error {
+	err = health.Retry(ctx, limit, g.Members.Screen, func() error {
 		var hold []string
 		start, hold = g.look(ctx, progress).Admit(pending)
 		err := context.Cause(ctx)
@@ -130,7 +127,7 @@ func (g *Gate) next(ctx context.Context, pending []string) (start []string, err 
 		return g.pause(pending, time.Since(began))
 	})
 	if err != nil && !health.IsFinal(err) && ctx.Err() == nil {
-		err = g.field.Risk(pending).Refusal(g.File)
+		err = g.field.Risk(pending).Refusal(g.Members.File)
 	}
 	if g.gaveUp = err != nil && g.Lenient && ctx.Err() == nil; g.gaveUp {
 		return g.field.NewestFirst(pending), nil
@@ -141,7 +138,7 @@ func (g *Gate) next(ctx context.Context, pending []string) (start []string, err 
 // pause says what to wait for while no member may start, or returns a final error.
 func (g *Gate) pause(pending []string, waited time.Duration) error {
 	f := g.field
-	awaited, refusal := f.Awaited(), f.Risk(pending).Refusal(g.File)
+	awaited, refusal := f.Awaited(), f.Risk(pending).Refusal(g.Members.File)
 	stuck := lists.Filter(awaited, func(name string) bool { return g.seen[name].current && !g.seen[name].exchanged })
 	if !f.Bare() || waited < 2*ElectionTime+time.Duration(g.largest()/slowBytes)*time.Second {
 		stuck = nil
@@ -161,17 +158,10 @@ func (g *Gate) pause(pending []string, waited time.Duration) error {
 }
 
 func (g *Gate) stop(ctx context.Context, name, why string) error {
-	x, err := g.Hosts.Open(name)
-	if err == nil {
-		c := health.Checker{Hosts: map[string]executor.Executor{name: x}, Limits: g.Limits}
-		_, err = c.Stop(ctx, name)
-	}
-	if err != nil {
+	if _, err := g.Members.Stop(ctx, name); err != nil {
 		return fmt.Errorf("%s must first be stopped: %w", name, err)
 	}
-	if g.Screen != nil {
-		g.Screen.Note("%s %s", name, why)
-	}
+	g.Members.screen().Note("%s %s", name, why)
 	return nil
 }
 

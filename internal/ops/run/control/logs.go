@@ -1,4 +1,4 @@
-package startgate
+package control
 
 import (
 	"context"
@@ -65,7 +65,7 @@ func (g *Gate) read(ctx context.Context, m election.Member, first, live bool) el
 	if s.ignored {
 		return m
 	}
-	h := g.Hosts.One(ctx, survey.Data, m.Name)
+	h := g.Members.Hosts.One(ctx, survey.Data, m.Name)
 	if h.StateErr != nil {
 		s.current = false
 		if first {
@@ -85,7 +85,7 @@ func (g *Gate) read(ctx context.Context, m election.Member, first, live bool) el
 	var log logpeek.Log
 	err := h.DataErr
 	if err == nil && h.Usage.HasWAL {
-		log, err = logpeek.Read(ctx, g.Hosts, m.Name)
+		log, err = logpeek.Read(ctx, g.Members.Hosts, m.Name)
 	}
 	if s.current = err == nil; s.current {
 		m.Log, s.usage, s.err = log.Raft, h.Usage, nil
