@@ -1,7 +1,6 @@
 package facts
 
 import (
-	"fmt"
 	"slices"
 
 	"theseus/internal/etcd/memberurl"
@@ -40,10 +39,9 @@ func MemberList(views []Member) []Peer {
 
 // agreeing counts the members that have the list of v. One that has several views counts once.
 func agreeing(v Member, views []Member) (healthy, all uint64) {
-	list := fmt.Sprint(v.Sees)
 	counted := map[uint64]bool{}
 	for _, w := range views {
-		if counted[w.ID] || fmt.Sprint(w.Sees) != list {
+		if counted[w.ID] || !slices.EqualFunc(w.Sees, v.Sees, Peer.equal) {
 			continue
 		}
 		counted[w.ID] = true
@@ -53,6 +51,11 @@ func agreeing(v Member, views []Member) (healthy, all uint64) {
 		}
 	}
 	return healthy, all
+}
+
+func (p Peer) equal(q Peer) bool {
+	return p.ID == q.ID && p.Name == q.Name && p.Learner == q.Learner &&
+		slices.Equal(p.Peers, q.Peers) && slices.Equal(p.Clients, q.Clients) && slices.Equal(p.Malformed, q.Malformed)
 }
 
 // ForcedCopy reports whether v has the ID of a healthy member that lists more members, as a copy does that was
