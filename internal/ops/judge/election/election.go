@@ -8,6 +8,9 @@
 // The rule is therefore that the members behind the newest log never run as a quorum. If they would be one, the newest
 // log starts with a bare quorum, which cannot elect without its vote, and the others follow once those have caught up.
 // That holds whichever member is slow, or crashes meanwhile.
+//
+// A member that is too far behind gets the leader's whole database. If that has a wrong value, the majority then has it.
+// Such a member therefore starts after the others, whose data can be compared in between.
 package election
 
 import (
@@ -81,6 +84,14 @@ func (f Field) Behind(m Member) bool {
 	return !f.foreign(m) && m.Log.Last.Compare(f.Newest.Log.Last) < 0
 }
 
+// needsSnapshot reports whether a member's log ends before the newest one begins, so that it will get a leader's database.
+func (f Field) needsSnapshot(m Member) bool {
+	kept := f.Newest.Log.Terms
+	return m.Log.Known() && f.Behind(m) && len(kept) > 0 && m.Log.Last.Index < kept[0].Index
+}
+
+func (f Field) isSource(m Member) bool { return m.Log.Known() && !f.foreign(m) && !f.needsSnapshot(m) }
+
 // foreign reports whether a member has the data of another cluster, so that the others do not hear it.
 func (f Field) foreign(m Member) bool {
 	return m.Log.Known() && m.Log.ClusterID != f.Newest.Log.ClusterID
@@ -135,6 +146,17 @@ func (f Field) NewestFirst(all []string) []string {
 // Admit returns those of the pending members that may start now, together and in any order. Before that, the
 // supervisors of the members in hold must be told to stop.
 func (f Field) Admit(pending []string) (start, hold []string) {
+	first := lists.Filter(pending, func(name string) bool { return !f.needsSnapshot(f.Member(name)) })
+	up := lists.Filter(f.Members, func(m Member) bool { return f.isSource(m) && (m.State == Running || slices.Contains(first, m.Name)) })
+	if len(first) < len(pending) && Quorate(len(votersIn(f.Newest.Log, up)), len(f.Newest.Log.Voters)) {
+		if start, hold = f.admit(first); len(start) > 0 {
+			return start, hold
+		}
+	}
+	return f.admit(pending)
+}
+
+func (f Field) admit(pending []string) (start, hold []string) {
 	up := f.in(Running)
 	for _, name := range f.NewestFirst(pending) {
 		m := f.Member(name)
@@ -170,6 +192,15 @@ func (f Field) Awaited() []string {
 		return nil
 	}
 	return names(lists.Filter(behind, func(m Member) bool { return m.Log.Known() }))
+}
+
+// Sources returns the members that run and could give their database to one of a group that is about to start.
+func (f Field) Sources(group []string) []string {
+	receives := func(name string) bool { return f.Member(name).State != Running && f.needsSnapshot(f.Member(name)) }
+	if !slices.ContainsFunc(group, receives) {
+		return nil
+	}
+	return names(lists.Filter(f.in(Running), f.isSource))
 }
 
 // Bare reports whether no quorum of the members that run has the newest log, so that one of those behind can be stopped

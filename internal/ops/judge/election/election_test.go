@@ -12,7 +12,8 @@ import (
 )
 
 // fieldOf reads members such as "2/40" (term and index), or "?" without a log. The suffixes are "+" for running, "~"
-// for looping, "!" for one that is not to start, and "L" for a learner. All entries are committed.
+// for looping, "!" for one that is not to start, and "L" for a learner. All entries are committed, and each
+// log begins with a snapshot of its last one.
 func fieldOf(t *testing.T, text string, change func([]Member)) (f Field, pending []string) {
 	t.Helper()
 	words := strings.Fields(text)
@@ -48,6 +49,13 @@ func fieldOf(t *testing.T, text string, change func([]Member)) (f Field, pending
 	return Of(all), pending
 }
 
+// unsnapped gives the logs all their entries.
+func unsnapped(all []Member) {
+	for i := range all {
+		all[i].Log.Terms = []facts.Position{{Term: 1, Index: 1}, {Term: 2, Index: 4}}
+	}
+}
+
 func TestOrder(t *testing.T) {
 	for _, c := range []struct {
 		name, members string
@@ -55,7 +63,9 @@ func TestOrder(t *testing.T) {
 		want          string
 	}{
 		{name: "equal logs", members: "2/40 2/40 2/40", want: "[[m1 m2 m3]]"},
-		{name: "one is behind", members: "1/3 2/40 2/40", want: "[[m2 m3 m1]]"},
+		{name: "one is behind", members: "1/3 2/40 2/40", want: "[[m2 m3 m1]]", change: unsnapped},
+		{name: "one needs a snapshot", members: "1/3 2/40 2/40", want: "[[m2 m3] [m1]]"},
+		{name: "the quorum needs that one", members: "1/3 2/40! 2/40", want: "[[m3 m1]]"},
 		{name: "wiped and started once", members: "1/3 2/40 2/20", want: "[[m2 m3] [m1]]"},
 		{name: "an old copy", members: "2/20 2/40 2/20", want: "[[m2 m1] [m3]]"},
 		{name: "the term comes first", members: "2/90 3/40 2/20", want: "[[m2 m1] [m3]]", change: func(all []Member) {
@@ -70,13 +80,14 @@ func TestOrder(t *testing.T) {
 		{name: "one has no data", members: "?! 2/40 2/20", want: "[[m2 m3]]"},
 		{name: "one cannot be read", members: "? 2/40 2/20", want: "[[m2 m3] [m1]]"},
 		{name: "none can be read", members: "? ? ?", want: "[[m1 m2 m3]]"},
-		{name: "a learner has no vote", members: "2/40 2/40 2/20 2/20L", want: "[[m1 m2 m3 m4]]"},
+		{name: "a learner has no vote", members: "2/40 2/40 2/20 2/20L", want: "[[m1 m2 m3 m4]]", change: unsnapped},
 		{name: "a learner is no part of the quorum", members: "2/40 2/20 2/20 2/30L", want: "[[m1 m4 m2] [m3]]"},
 		{name: "serving members are read one after another", members: "2/41+ 2/40+ 2/20", want: "[[m3]]"},
 		{name: "the longest log is another cluster's", members: "7/90 2/40 2/40", want: "[[m1 m2 m3]]", change: func(all []Member) {
 			all[0].Log.ClusterID = 8
 		}},
 		{name: "emptied members have the first member list", members: "1/3 1/3 2/40 2/40 2/40", want: "[[m3 m4 m5 m1] [m2]]", change: func(all []Member) {
+			unsnapped(all)
 			all[0].Log.Voters, all[1].Log.Voters = []uint64{1, 2, 3}, []uint64{1, 2, 3}
 		}},
 		{name: "the newest cannot start", members: "1/3 2/40! 2/20",
@@ -91,7 +102,7 @@ func TestOrder(t *testing.T) {
 		{name: "they have overwritten the entry", members: "3/21 2/40 3/21", want: "m2 has committed entry 40", change: func(all []Member) {
 			all[0].Log.Append(facts.Position{Term: 3, Index: 90}, true)
 		}},
-		{name: "the entry is before their snapshots", members: "3/90 2/40 3/90", want: "[[m1 m3 m2]]"},
+		{name: "the entry is before their snapshots", members: "3/90 2/40 3/90", want: "[[m1 m3] [m2]]"},
 	} {
 		f, pending := fieldOf(t, c.members, c.change)
 		groups, risk := f.Order(pending)
@@ -112,7 +123,7 @@ func TestAdmit_holdsSupervisors(t *testing.T) {
 		"?~! 2/40 2/20":     "[m2 m3] [m1]",
 		"?~! 2/40 2/40":     "[m2 m3] []",
 	} {
-		f, pending := fieldOf(t, members, nil)
+		f, pending := fieldOf(t, members, unsnapped)
 		if got := fmt.Sprint(f.Admit(pending)); got != want {
 			t.Errorf("%s: got %s, want %s", members, got, want)
 		}

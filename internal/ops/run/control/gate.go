@@ -75,6 +75,9 @@ func (g *Gate) Start(ctx context.Context, pending []string, start func(group []s
 				continue
 			}
 		}
+		if err == nil {
+			err = g.compareSources(ctx, group)
+		}
 		if err != nil {
 			left := strings.Join(slices.Concat(pending, benched), ", ")
 			return errors.Join(append(errs, fmt.Errorf("did not start %s: %w", left, err))...)
@@ -140,7 +143,7 @@ func (g *Gate) pause(pending []string, waited time.Duration) error {
 	f := g.field
 	awaited, refusal := f.Awaited(), f.Risk(pending).Refusal(g.Members.File)
 	stuck := lists.Filter(awaited, func(name string) bool { return g.seen[name].current && !g.seen[name].exchanged })
-	if !f.Bare() || waited < 2*ElectionTime+time.Duration(g.largest()/slowBytes)*time.Second {
+	if !f.Bare() || waited < 2*ElectionTime+g.loadTime() {
 		stuck = nil
 	}
 	ours, mayStop := lists.Find(stuck, func(name string) bool { return slices.Contains(g.started, name) })

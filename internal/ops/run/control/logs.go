@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"time"
 
 	"theseus/internal/base/wait"
 	"theseus/internal/ops/client/remote"
@@ -98,10 +99,11 @@ func (g *Gate) read(ctx context.Context, m election.Member, first, live bool) el
 	return m
 }
 
-// largest returns the size of the largest data directory.
-func (g *Gate) largest() (bytes int64) {
+// loadTime is how long a slow member takes to open or to receive the largest data directory.
+func (g *Gate) loadTime() time.Duration {
+	var bytes int64
 	for _, s := range g.seen {
 		bytes = max(bytes, s.usage.Bytes)
 	}
-	return bytes
+	return time.Duration(bytes/slowBytes) * time.Second
 }
