@@ -22,8 +22,7 @@ import (
 // RecoveryTools replaces the files and the archive that package recovery works with.
 func (p *Process) RecoveryTools() recovery.Tools {
 	return recovery.Tools{
-		WithWork: p.WithWork, RemoveStaleWork: p.RemoveStaleWork, FreeBytes: p.FreeBytes, Password: p.Password,
-		Replay: p.Replay, Compare: p.Compare, Rank: p.Rank, Salvage: p.Salvage, Build: p.Build, NewMemberID: p.NewMemberID, ReadSnapshot: p.ReadSnapshot,
+		Password: p.Password, Rank: p.Rank, Salvage: p.Salvage, ReadSnapshot: p.ReadSnapshot,
 		Accepts: p.Accepts, SetRootPassword: p.SetRootPassword,
 		Locate: p.Locate, End: p.End, ChangesAfter: p.ChangesAfter, Catalog: p.Catalog,
 		CanOpen: p.CanOpen, Export: p.Export,
@@ -38,7 +37,7 @@ func (p *Process) local(method, target string, f func() error) error {
 	return p.do(context.Background(), call{method: method, target: target}, f)
 }
 
-// WithWork implements [recovery.Tools].
+// WithWork implements swap.Machine.
 func (p *Process) WithWork(state string, use func(work string) error) error {
 	var work string
 	err := p.local("mkdir", state, func() error {
@@ -54,10 +53,10 @@ func (p *Process) WithWork(state string, use func(work string) error) error {
 	return use(work)
 }
 
-// RemoveStaleWork implements [recovery.Tools].
+// RemoveStaleWork implements swap.Machine.
 func (p *Process) RemoveStaleWork(string) error { return nil }
 
-// FreeBytes implements [recovery.Tools].
+// FreeBytes implements swap.Machine.
 func (p *Process) FreeBytes(string) (free int64, err error) {
 	err = p.local("df", "", func() error {
 		if !p.Operator.DiskFull {
@@ -68,7 +67,7 @@ func (p *Process) FreeBytes(string) (free int64, err error) {
 	return free, err
 }
 
-// Replay implements [recovery.Tools]. The copy of a member that has a leader is often torn.
+// Replay implements swap.Machine. The copy of a member that has a leader is often torn.
 func (p *Process) Replay(
 	ctx context.Context, dir string, _ rebuild.ReplayOptions,
 ) (log rebuild.Log, db *rebuild.Database, err error) {
@@ -95,7 +94,7 @@ func (p *Process) Replay(
 	return log, db, err
 }
 
-// Compare implements [recovery.Tools]. In the model, one log always leads to the same values.
+// Compare implements swap.Machine. In the model, one log always leads to the same values.
 func (p *Process) Compare(_ context.Context, all []rebuild.Replayed) error {
 	p.w.locked(func() {
 		for _, r := range all {
@@ -135,7 +134,7 @@ func (p *Process) database(e *Entry) *rebuild.Database {
 	return db
 }
 
-// Build implements [recovery.Tools].
+// Build implements swap.Machine.
 func (p *Process) Build(db *rebuild.Database, t rebuild.Target, out string) (r rebuild.Result, err error) {
 	err = p.local("build", out, func() error {
 		if p.Operator.DiskFull {
@@ -168,7 +167,7 @@ func (p *Process) Accepts(db *rebuild.Database, _, password string) (ok bool, _ 
 	return ok, nil
 }
 
-// NewMemberID implements [recovery.Tools].
+// NewMemberID implements swap.Machine.
 func (p *Process) NewMemberID() (id uint64) {
 	_ = p.local("random", "", func() error { // a killed process needs none
 		id = p.w.rand.Uint64()

@@ -13,6 +13,9 @@ import (
 	"theseus/internal/ops/host/hostdata"
 )
 
+// errUnreadable marks an error that is caused by a member's files.
+var errUnreadable = errors.New("its data cannot be read")
+
 // finding is the result of examining a member.
 type finding struct {
 	Evidence
@@ -35,7 +38,7 @@ func (w Swap) examine(ctx context.Context, name string) finding {
 	if err != nil {
 		f.err = fmt.Errorf("%s: %w", name, err)
 	}
-	if err == nil || errors.Is(err, ErrUnreadable) {
+	if err == nil || errors.Is(err, errUnreadable) {
 		f.Holds = holding(f.state, log)
 	}
 	return f
@@ -49,11 +52,20 @@ func (w Swap) newLog(ctx context.Context, s State) (*rebuild.Log, error) {
 	case s.Usage.Fingerprint == w.Installed[s.Name]:
 		return &rebuild.Log{LastTerm: rebuild.TermGap, Unused: true}, nil
 	}
-	log, err := w.ReadLog(ctx, s)
-	if err != nil {
+	hosts, c := w.Control.Hosts, Copy{Host: s.Host}
+	err := MachineOf(hosts.Inventory).WithWork(hosts.Inventory.State, func(work string) error {
+		c.Dir = CopyDir(work, 0)
+		return Read(ctx, hosts, work, nil, &c)
+	})
+	switch {
+	case err != nil:
 		return nil, err
+	case c.Fault != nil:
+		return nil, fmt.Errorf("%w: %w", errUnreadable, c.Fault)
+	case c.DB == nil:
+		return nil, errors.New("its files keep changing")
 	}
-	return &log, nil
+	return &c.Log, nil
 }
 
 func (w Swap) examineAll(ctx context.Context) []finding {
@@ -106,7 +118,7 @@ func (w Swap) PutBack(ctx context.Context, name string) error {
 		return err
 	}
 	own := w.examine(ctx, name)
-	if own.err != nil && !errors.Is(own.err, ErrUnreadable) {
+	if own.err != nil && !errors.Is(own.err, errUnreadable) {
 		return own.err
 	}
 	if own.Holds != Nothing {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"path"
 
-	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/host/hostdata"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/run/control"
@@ -24,12 +23,7 @@ type Swap struct {
 	Begun []string
 	// Installed has what [Swap.Activate] has returned, if the caller has kept it. It spares a copy of the data.
 	Installed map[string]hostdata.Fingerprint
-	// ReadLog describes the log in a member's data directory. If the fault is in the files, it returns [ErrUnreadable].
-	ReadLog func(ctx context.Context, s State) (rebuild.Log, error)
 }
-
-// ErrUnreadable marks an error of [Swap.ReadLog] that is caused by the member's files.
-var ErrUnreadable = errors.New("its data cannot be read")
 
 // State is a member's host, and how far the swap has come there. DataErr covers both.
 type State struct {

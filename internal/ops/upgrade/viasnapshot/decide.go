@@ -99,22 +99,8 @@ func place(sites []site, members []member.Member) ([]member.Member, error) {
 	return placed, nil
 }
 
-// oldestQuotaLimit is the highest quota of etcd before 3.3.
-const oldestQuotaLimit = 8 << 30
-
-// smallestQuota returns the quota that would stop the writes of all members.
-func smallestQuota(sites []site, etcd version.Version) condition.QuotaSetting {
-	least := condition.QuotaSetting(-1)
-	for _, s := range sites {
-		q, _ := condition.ParseQuota(s.Flags.Value("quota-backend-bytes")) // one that a script computes counts as the default
-		if q > oldestQuotaLimit && etcd.Less(version.V3_3) {
-			q = oldestQuotaLimit
-		}
-		if q.Bytes() < least.Bytes() {
-			least = q
-		}
-	}
-	return least
+func hostsOf(sites []site) []survey.Host {
+	return lists.Map(sites, func(s site) survey.Host { return s.Host })
 }
 
 // checkFit refuses data on which etcd would not start, or not take writes.

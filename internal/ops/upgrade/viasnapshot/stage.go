@@ -9,12 +9,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"syscall"
 
 	"theseus/internal/base/advice"
 	"theseus/internal/base/lists"
-	"theseus/internal/base/wait"
 	"theseus/internal/etcd/facts"
 	"theseus/internal/etcd/hexid"
 	"theseus/internal/etcd/version"
@@ -77,13 +74,13 @@ func (j Job) withRoom(ctx context.Context, use func(sites []site, work string) e
 	if err != nil {
 		return err
 	}
-	return j.machine().WithWork(j.Control.Hosts.Inventory.State, func(work string) error {
+	inv := j.Control.Hosts.Inventory
+	return swap.MachineOf(inv).WithWork(inv.State, func(work string) error {
 		var total int64
 		for _, s := range sites {
 			total += s.Usage.Bytes
 		}
-		free, err := j.machine().FreeBytes(work)
-		if err := cmp.Or(err, rebuild.CheckRoom(work, free, total)); err != nil {
+		if err := swap.CheckWorkRoom(inv, work, total); err != nil {
 			return err
 		}
 		return use(sites, work)
@@ -103,7 +100,8 @@ func (j Job) Examine(ctx context.Context, views []facts.Member) (lines []string,
 			return err
 		}
 		use, err := j.machine().AuthUse(db)
-		lines = changes(db, use, j.Etcd, smallestQuota(sites, j.Etcd))
+		quota, _ := swap.SmallestQuota(hostsOf(sites), j.Etcd)
+		lines = changes(db, use, j.Etcd, quota)
 		lines = append(lines, lists.Map(from.warnings, func(text string) string { return "warning: " + text })...)
 		return err
 	})
@@ -165,18 +163,9 @@ func (j Job) prepare(sites []site, db *rebuild.Database) ([]member.Member, error
 		return nil, fmt.Errorf("put back the v2 keys: %w", err)
 	}
 	members, err := place(sites, db.Members)
-	if err := cmp.Or(err, checkFit(db, j.Etcd, smallestQuota(sites, j.Etcd))); err != nil {
-		return nil, err
-	}
-	need := map[string]int64{} // members may share a file system
-	for _, s := range sites {
-		need[s.Usage.FileSystem] += max(db.Bytes, s.Usage.Bytes-s.Usage.WALBytes) + rebuild.SpareBytes
-		if err := s.Usage.Room(need[s.Usage.FileSystem]); err != nil {
-			free := advice.Action("free some space on that file system").As(advice.FreeDisk, s.Name)
-			return nil, verdict.Refuse(free, "%s: %v", s.Name, err)
-		}
-	}
-	return members, nil
+	quota, _ := swap.SmallestQuota(hostsOf(sites), j.Etcd)
+	size := func(h survey.Host) int64 { return max(db.Bytes, h.Usage.Bytes-h.Usage.WALBytes) }
+	return members, cmp.Or(err, checkFit(db, j.Etcd, quota), swap.CheckHostRoom(hostsOf(sites), size))
 }
 
 // TryUpload puts a small file where each member's new data will go, and removes it.
@@ -203,50 +192,38 @@ func (j Job) eachDir(ctx context.Context, members []string, f func(name string, 
 // readSource copies the data of all sites to work, applies their logs, and chooses the one to rebuild from.
 func (j Job) readSource(ctx context.Context, sites []site, work string) (source, error) {
 	releases := map[string]version.Version{}
-	for _, s := range sites {
+	var copies []*swap.Copy
+	for i, s := range sites {
 		releases[s.Settings.Name] = j.Runs[s.Name]
+		copies = append(copies, &swap.Copy{Host: s.Host, Dir: swap.CopyDir(work, i), Looping: s.BetweenStarts()})
 	}
-	wait.Each(len(sites), func(i int) {
+	if err := swap.Read(ctx, j.Control.Hosts, work, releases, copies...); err != nil {
+		return source{}, err
+	}
+	for i, c := range copies {
 		s := &sites[i]
-		err := j.read(ctx, s, filepath.Join(work, strconv.Itoa(i)), releases)
-		if err == nil && s.Usage.Fenced {
-			err = errors.New("it has found that its data is corrupt")
+		switch s.log = c.Log; {
+		case c.Fault != nil:
+			s.fault = fmt.Errorf("%s: its data cannot be read: %w", s.Name, c.Fault)
+		case c.DB == nil:
+			s.fault = errors.New(s.Name + ": it has no data, or its files keep changing")
+		case s.Usage.Fenced:
+			s.fault = errors.New(s.Name + ": it has found that its data is corrupt")
+		default:
+			s.db = c.DB
 		}
-		if err != nil {
-			s.db = nil
-			s.fault = fmt.Errorf("%s: %w", s.Name, err)
-		}
-	})
-	if err := cmp.Or(context.Cause(ctx), j.machine().Compare(ctx, replayed(sites))); err != nil {
+	}
+	if err := swap.MachineOf(j.Control.Hosts.Inventory).Compare(ctx, replayed(sites)); err != nil {
 		return source{}, err
 	}
 	return choose(sites, func(words ...string) advice.Next { return advice.ClusterCommand(j.Control.File, words...) })
 }
 
-// read copies a site's data to local, and applies its log there.
-func (j Job) read(ctx context.Context, s *site, local string, releases map[string]version.Version) error {
-	err := j.Control.Hosts.WithData(ctx, s.Name, func(dir hostdata.Dir) error {
-		if s.Active() {
-			return dir.FetchLive(ctx, local)
-		}
-		return dir.Fetch(ctx, local)
-	})
-	if err != nil {
-		return err
-	}
-	o := rebuild.ReplayOptions{Releases: releases, MaxLearners: s.Settings.MaxLearners}
-	o.OnRead = progress.Begin(ctx, "reading the data of "+s.Name, rebuild.ReplayPasses*(s.Usage.Bytes-s.Usage.WALBytes)).Add
-	s.log, s.db, err = j.machine().Replay(ctx, local, o)
-	if errno, local := errors.AsType[syscall.Errno](err); err == nil || ctx.Err() != nil || (local && errno != syscall.ENOENT) {
-		return err
-	}
-	return fmt.Errorf("%w: %w", swap.ErrUnreadable, err)
-}
-
 // Stage rebuilds the data of the stopped members, and uploads it beside theirs. reached is a revision that the cluster
 // has reported. It may be repeated until [Job.Switch] is called.
 func (j Job) Stage(ctx context.Context, reached int64) (up Staged, err error) {
-	if err := j.machine().RemoveStaleWork(j.Control.Hosts.Inventory.State); err != nil && !errors.Is(err, os.ErrNotExist) {
+	inv := j.Control.Hosts.Inventory
+	if err := swap.MachineOf(inv).RemoveStaleWork(inv.State); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return up, err
 	}
 	err = j.withRoom(ctx, func(sites []site, work string) error {
@@ -260,7 +237,7 @@ func (j Job) Stage(ctx context.Context, reached int64) (up Staged, err error) {
 		if from.db.Revision < reached {
 			return fmt.Errorf("the newest data ends at revision %d, but the cluster had reached %d", from.db.Revision, reached)
 		}
-		up, err = j.upload(ctx, sites, from.site, filepath.Join(work, "new"))
+		up, err = j.upload(ctx, sites, from.site, work)
 		up.Warnings = from.warnings
 		return err
 	})
@@ -271,30 +248,25 @@ func runsAgain(name string) error {
 	return verdict.Refuse(advice.Action("find out what starts it"), "%s was started while all members had to be down", name)
 }
 
-// upload builds the members' directories in out, and sends them to their hosts.
-func (j Job) upload(ctx context.Context, sites []site, from site, out string) (Staged, error) {
+// upload builds the members' directories in work, and sends them to their hosts.
+func (j Job) upload(ctx context.Context, sites []site, from site, work string) (Staged, error) {
 	up := Staged{Source: from.Name, Cluster: hexid.ID(from.log.ClusterID), Members: map[string]Member{}}
 	members, err := j.prepare(sites, from.db)
 	if err != nil {
 		return up, err
 	}
-	t := rebuild.Target{ClusterID: from.log.ClusterID, Etcd: j.Etcd, Quota: smallestQuota(sites, j.Etcd)}
-	for i, s := range sites {
-		m := members[i]
-		m.ID = j.machine().NewMemberID()
-		t.Members = append(t.Members, m)
-		t.Term = max(t.Term, s.log.Term)
-		t.Index = max(t.Index, s.log.LastIndex)
-		up.Members[s.Name] = Member{ID: hexid.ID(m.ID), Learner: m.IsLearner, Old: s.Usage.Fingerprint}
+	t := rebuild.Target{ClusterID: from.log.ClusterID, Etcd: j.Etcd, Members: members}
+	for _, s := range sites {
+		t.Term, t.Index = max(t.Term, s.log.Term), max(t.Index, s.log.LastIndex)
 	}
-	from.db.OnRead = progress.Begin(ctx, "building the new data", rebuild.BuildPasses*from.db.Bytes).Add
-	if up.Result, err = j.machine().Build(from.db, t, out); err != nil {
+	if up.Result, err = j.swap().Stage(ctx, hostsOf(sites), from.db, t, work); err != nil {
 		return up, err
 	}
 	if up.Revision != from.db.Revision {
 		return up, fmt.Errorf("the new data is at revision %d instead of %d", up.Revision, from.db.Revision)
 	}
-	return up, j.eachDir(ctx, names(sites), func(name string, dir hostdata.Dir) error {
-		return dir.Stage(ctx, j.Label, rebuild.Dir(out, uint64(up.Members[name].ID)))
-	})
+	for i, m := range t.Members {
+		up.Members[sites[i].Name] = Member{ID: hexid.ID(m.ID), Learner: m.IsLearner, Old: sites[i].Usage.Fingerprint}
+	}
+	return up, nil
 }

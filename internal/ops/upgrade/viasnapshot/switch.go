@@ -3,12 +3,10 @@ package viasnapshot
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 
 	"theseus/internal/base/lists"
 	"theseus/internal/base/wait"
 	"theseus/internal/etcd/facts"
-	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/data/swap"
 	"theseus/internal/ops/host/hostdata"
 	"theseus/internal/ops/inventory"
@@ -100,7 +98,7 @@ func (j Job) Revert(ctx context.Context, up Staged) (failed map[string]error, er
 	w := j.swap()
 	failed = map[string]error{}
 	if up.Members != nil {
-		w.Begun, w.ReadLog = w.Members, j.readLog
+		w.Begun = w.Members
 		w.Learners = lists.Filter(w.Members, func(name string) bool { return up.Members[name].Learner })
 		_ = j.Control.StopAll(ctx, j.Switched(ctx), "") // one that goes on running counts against the put-back
 		order, err := w.CheckUnused(ctx)
@@ -114,13 +112,4 @@ func (j Job) Revert(ctx context.Context, up Staged) (failed map[string]error, er
 	// An upload or half a copy that stays only takes space, and must not keep a member down.
 	_ = w.Discard(ctx, w.Members, j.Label, j.copyLabel())
 	return failed, nil
-}
-
-// readLog is [swap.Swap.ReadLog].
-func (j Job) readLog(ctx context.Context, s swap.State) (rebuild.Log, error) {
-	one := site{Host: s.Host}
-	err := rebuild.WithWorkDir(j.Control.Hosts.Inventory.State, func(work string) error {
-		return j.read(ctx, &one, filepath.Join(work, "copy"), nil)
-	})
-	return one.log, err
 }

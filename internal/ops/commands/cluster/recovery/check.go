@@ -21,6 +21,7 @@ import (
 	"theseus/internal/ops/host/hostdata"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/judge/verdict"
+	"theseus/internal/ops/observe/survey"
 	"theseus/internal/statemachine/member"
 )
 
@@ -194,7 +195,7 @@ func checkFit(sites []site, p payload) error {
 		return verdict.Refuse(p.byHand(), "the data has cluster version %s; %s", p.Version.MinorString(), needs)
 	}
 	for _, s := range reachable(sites) {
-		switch err := s.Usage.Room(p.Bytes + spareBytes); {
+		switch {
 		case s.Release.Version.Less(oldest):
 			return verdict.Refuse(p.byHand(), "%s runs etcd %s; %s", s.Name, s.Release.Version, needs)
 		case s.Release.Version.Less(p.Version.Trunc()):
@@ -205,14 +206,9 @@ func checkFit(sites []site, p payload) error {
 		case p.HasV2 && s.rejectsV2():
 			return &frame.Refusal{Why: fmt.Sprintf("%s runs etcd %s, which does not start with v2 data", s.Name,
 				s.Release.Version), Next: advice.Action("change its definition to Theseus")}
-		case errors.Is(err, hostdata.ErrFreeUnknown):
-			return unknown(s.Name+" has room for the new data", err.Error(), verdict.TryAgain)
-		case err != nil:
-			return &frame.Refusal{Why: s.Name + ": " + err.Error(),
-				Next: advice.Action("free some space on that file system").As(advice.FreeDisk, s.Name)}
 		}
 	}
-	return nil
+	return dataswap.CheckHostRoom(hostsOf(sites), func(survey.Host) int64 { return p.Bytes })
 }
 
 // earlyEtcd returns the oldest release if all members run an etcd for which the data has to be built, and otherwise
@@ -233,6 +229,11 @@ func (s site) rejectsV2() bool { return s.Release.RejectsV2() }
 
 func reachable(sites []site) []site {
 	return slices.DeleteFunc(slices.Clone(sites), func(s site) bool { return s.StateErr != nil })
+}
+
+// hostsOf returns the hosts that can be reached.
+func hostsOf(sites []site) []survey.Host {
+	return lists.Map(reachable(sites), func(s site) survey.Host { return s.Host })
 }
 
 func fingerprints(sites []site) map[string]hostdata.Fingerprint {

@@ -15,6 +15,7 @@ import (
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/data/salvage"
 	"theseus/internal/ops/data/salvage/merge"
+	dataswap "theseus/internal/ops/data/swap"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/replica"
@@ -33,7 +34,7 @@ func mendAll(ctx context.Context, sites []site, work string, wanted func(site) b
 		var witnesses []salvage.Witness
 		for k, other := range sites {
 			if k != i && !other.Usage.Fenced && (other.Data == nil || other.Data.ClusterID == s.Data.ClusterID) {
-				witnesses = append(witnesses, salvage.Member{DataDir: copyDir(work, k)}.Witness())
+				witnesses = append(witnesses, salvage.Member{DataDir: dataswap.CopyDir(work, k)}.Witness())
 			}
 		}
 		if s.Mended, err = salvage.Mend(ctx, s.Data.DB, witnesses); err != nil {

@@ -18,6 +18,7 @@ import (
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/data/rebuild"
+	dataswap "theseus/internal/ops/data/swap"
 	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/survey"
@@ -203,7 +204,7 @@ func snapshotOrigin(file string, s rebuild.Snapshot) origin {
 
 // readSnapshot makes the working copy of a snapshot file.
 func readSnapshot(ctx context.Context, env *frame.Env, file, work string) (rebuild.Snapshot, error) {
-	free, err := tools(env).FreeBytes(work)
+	free, err := dataswap.MachineOf(env.Inventory).FreeBytes(work)
 	if err != nil {
 		return rebuild.Snapshot{}, err
 	}

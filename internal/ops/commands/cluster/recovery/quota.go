@@ -9,6 +9,7 @@ import (
 	"theseus/internal/base/advice"
 	"theseus/internal/etcd/facts"
 	"theseus/internal/ops/commands/cluster/frame"
+	dataswap "theseus/internal/ops/data/swap"
 	"theseus/internal/ops/judge/condition"
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/observe/survey"
@@ -18,27 +19,8 @@ import (
 
 const flagQuota = "quota-backend-bytes"
 
-// quota returns that of the member's next start. If a script computes it, known is false and it is the default.
-func (s site) quota() (q condition.QuotaSetting, known bool) {
-	q, err := condition.ParseQuota(s.Flags.Value(flagQuota))
-	return q, err == nil && s.DefinitionErr == nil
-}
-
-// smallestQuota returns the quota that stops the writes of all members, and how to call it.
 func smallestQuota(sites []site) (least condition.QuotaSetting, name string) {
-	least = -1
-	for _, s := range reachable(sites) {
-		q, known := s.quota()
-		if q.Bytes() >= least.Bytes() {
-			continue
-		}
-		least = q
-		name = "the quota of " + s.Name
-		if !known {
-			name = "the assumed quota of " + s.Name
-		}
-	}
-	return least, name
+	return dataswap.SmallestQuota(hostsOf(sites), earlyEtcd(sites))
 }
 
 // warnOfQuota compares data with the members' quotas. compacts says that the run removes history from it.
@@ -101,6 +83,6 @@ func (w swap) isFull(ctx context.Context, name string, v facts.Member) bool {
 	if v.Quota != 0 {
 		return condition.QuotaSetting(v.Quota).Full(v.QuotaUsed())
 	}
-	quota, known := site{Host: hosts(w.Env).One(ctx, survey.Flags, name)}.quota() // etcd before 3.6
+	quota, known := dataswap.QuotaOf(hosts(w.Env).One(ctx, survey.Flags, name)) // etcd before 3.6
 	return known && quota.Full(v.QuotaUsed())
 }

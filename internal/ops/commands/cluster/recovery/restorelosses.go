@@ -16,6 +16,7 @@ import (
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/data/salvage"
+	dataswap "theseus/internal/ops/data/swap"
 	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/replica"
 	"theseus/internal/ops/observe/probe"
@@ -95,7 +96,7 @@ func (j *restoreJob) examine(ctx context.Context, env *frame.Env, sites []site, 
 		err := readData(ctx, env, sites, work, wanted)
 		for i := range sites {
 			if s := &sites[i]; err == nil && s.Fault != "" && j.wantsLatest() {
-				s.Readable = whatIsLeft(ctx, env, salvage.Member{Name: s.Name, DataDir: copyDir(work, i)}).Revision
+				s.Readable = whatIsLeft(ctx, env, salvage.Member{Name: s.Name, DataDir: dataswap.CopyDir(work, i)}).Revision
 			}
 		}
 		return err

@@ -14,6 +14,7 @@ import (
 	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/data/rebuild"
+	dataswap "theseus/internal/ops/data/swap"
 	"theseus/internal/ops/judge/replica"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/output/human"
@@ -190,7 +191,7 @@ func (r *restoreRun) rebuild(ctx context.Context) (result string, err error) {
 
 // export makes a working copy of the state that the plan shows.
 func (r *restoreRun) export(ctx context.Context, sites []site, work string) (*rebuild.Database, error) {
-	if err := checkRoom(r.Env, work, 2*r.plan.Bytes); err != nil {
+	if err := dataswap.CheckWorkRoom(r.Inventory, work, 2*r.plan.Bytes); err != nil {
 		return nil, err
 	}
 	read := r.fromArchive

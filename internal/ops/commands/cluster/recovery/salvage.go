@@ -15,6 +15,7 @@ import (
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/data/salvage"
+	dataswap "theseus/internal/ops/data/swap"
 )
 
 // salvaged is what is known of data that was damaged, besides the state that could be built from it.
@@ -105,7 +106,7 @@ func copyAgain(ctx context.Context, env *frame.Env, sites []site, damaged []stri
 		if s := &sites[i]; slices.Contains(damaged, s.Name) {
 			s.Fault = ""
 			s.Remains = &remains{}
-			if err := env.Inventory.FS().RemoveAll(copyDir(work, i)); err != nil {
+			if err := env.Inventory.FS().RemoveAll(dataswap.CopyDir(work, i)); err != nil {
 				return err
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/data/salvage"
+	dataswap "theseus/internal/ops/data/swap"
 	"theseus/internal/ops/judge/replica"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/run/health"
@@ -34,18 +35,18 @@ func ReadSample(ctx context.Context, env *frame.Env, h survey.Host) (Sample, err
 	err := withWork(env, func(work string) error {
 		err := readData(ctx, env, one, work, everyone)
 		if err == nil && one[0].Fault != "" {
-			last := whatIsLeft(ctx, env, salvage.Member{Name: h.Name, DataDir: copyDir(work, 0)}).Last
+			last := whatIsLeft(ctx, env, salvage.Member{Name: h.Name, DataDir: dataswap.CopyDir(work, 0)}).Last
 			log = rebuild.Log{LastTerm: last.Term, LastIndex: last.Index}
 		}
 		return err
 	})
 	s := one[0]
-	failed, uncopied := errors.AsType[fetchError](err)
+	failed, uncopied := errors.AsType[dataswap.FetchError](err)
 	switch {
 	case ctx.Err() != nil:
 		return Sample{}, context.Cause(ctx)
 	case uncopied:
-		return Sample{Fault: remote.OneLine(failed.cause)}, nil
+		return Sample{Fault: remote.OneLine(failed.Cause)}, nil
 	case err != nil:
 		return Sample{}, err
 	case s.Fault != "":
@@ -66,4 +67,6 @@ func whatIsLeft(ctx context.Context, env *frame.Env, m salvage.Member) salvage.R
 }
 
 // RemoveStaleCopies removes the copies that killed commands have left. The caller holds the journal's lock.
-func RemoveStaleCopies(env *frame.Env) error { return tools(env).RemoveStaleWork(env.Inventory.State) }
+func RemoveStaleCopies(env *frame.Env) error {
+	return dataswap.MachineOf(env.Inventory).RemoveStaleWork(env.Inventory.State)
+}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -19,7 +18,6 @@ import (
 	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/observe/survey"
-	"theseus/internal/ops/output/progress"
 	"theseus/internal/ops/run/control"
 	"theseus/internal/statemachine/member"
 )
@@ -138,29 +136,17 @@ func (w swap) upload(
 	b.Auth, b.Version, b.HasV2 = survey.AuthOf(db.AuthEnabled), db.Version, db.HasV2
 	for _, s := range sites {
 		t.Members = append(t.Members, member.Member{
-			ID: tools(w.Env).NewMemberID(), Name: s.Settings.Name, IsLearner: slices.Contains(w.Standbys, s.Name),
+			Name: s.Settings.Name, IsLearner: slices.Contains(w.Standbys, s.Name),
 			PeerURLs: slices.Sorted(slices.Values(s.Settings.PeerURLs)),
 		})
 		if samedata.DropsTombstone(s.Release) {
 			b.OldHashes = append(b.OldHashes, s.Name)
 		}
 	}
-	t.Quota, _ = smallestQuota(sites)
 	t.Etcd = earlyEtcd(sites)
-	out := filepath.Join(work, "new")
-	w.Waiting("building the new data")
-	db.OnRead = progress.Begin(ctx, "building the new data", rebuild.BuildPasses*db.Bytes).Add
+	w.Waiting("building and uploading the new data")
 	var err error
-	if b.Result, err = tools(w.Env).Build(db, t, out); err != nil {
-		return b.Result, err
-	}
-	w.Waiting("uploading the new data")
-	err = each(names(sites), func(i int, name string) error {
-		return hosts(w.Env).WithData(ctx, name, func(dir hostdata.Dir) error {
-			return dir.Stage(ctx, w.Label(), rebuild.Dir(out, t.Members[i].ID))
-		})
-	})
-	if err != nil {
+	if b.Result, err = w.onHosts().Stage(ctx, hostsOf(sites), db, t, work); err != nil {
 		return b.Result, err
 	}
 	return b.Result, w.Save(builtKey, b)

@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"context"
-	"math/rand/v2"
 
 	"theseus/internal/base/textfile"
 	"theseus/internal/ops/backup"
@@ -11,30 +10,21 @@ import (
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/data/salvage"
+	dataswap "theseus/internal/ops/data/swap"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/objectstore"
-	"theseus/internal/storage/vfs"
 )
 
-// Tools are what the commands use on the operator's machine. The simulator's [inventory.World] has its own.
+// Tools are what the commands use on the operator's machine, besides [dataswap.Machine].
+// The simulator's [inventory.World] has its own.
 type Tools struct {
-	// WithWork gives use a private directory, and removes it afterwards: the copies hold the cluster's secrets.
-	WithWork func(state string, use func(work string) error) error
-	// RemoveStaleWork removes the copies that killed runs have left. The caller holds the journal's lock.
-	RemoveStaleWork func(state string) error
-	// FreeBytes returns the free space in a directory.
-	FreeBytes func(work string) (int64, error)
 	// Password returns the password in one of the operator's files.
 	Password func(file string) (string, error)
 
-	Replay  func(ctx context.Context, dir string, o rebuild.ReplayOptions) (rebuild.Log, *rebuild.Database, error)
-	Compare func(ctx context.Context, all []rebuild.Replayed) error
 	Rank    func(ctx context.Context, members []salvage.Member) ([][]salvage.Ranked, error)
 	Salvage func(ctx context.Context, o salvage.Options, work string) (*salvage.Result, error)
-	Build   func(db *rebuild.Database, t rebuild.Target, out string) (rebuild.Result, error)
 
 	Accepts         func(db *rebuild.Database, user, password string) (bool, error)
-	NewMemberID     func() uint64
 	ReadSnapshot    func(ctx context.Context, from, to string, limitBytes int64) (rebuild.Snapshot, error)
 	SetRootPassword func(db *rebuild.Database, password string) error
 
@@ -53,9 +43,7 @@ func tools(env *frame.Env) Tools {
 		return simulated.RecoveryTools()
 	}
 	return Tools{
-		WithWork: rebuild.WithWorkDir, RemoveStaleWork: rebuild.RemoveStaleWorkDirs, FreeBytes: vfs.Free, Password: textfile.Password,
-		Replay: salvage.Replay, Compare: rebuild.Compare, Rank: salvage.Rank, Salvage: salvage.Run, Build: rebuild.Build,
-		NewMemberID: rand.Uint64, ReadSnapshot: salvage.ReadSnapshot,
+		Password: textfile.Password, Rank: salvage.Rank, Salvage: salvage.Run, ReadSnapshot: salvage.ReadSnapshot,
 		Accepts: (*rebuild.Database).Accepts, SetRootPassword: (*rebuild.Database).SetRootPassword,
 		Locate: backup.Locate, End: backup.End, ChangesAfter: backup.ChangesAfter, Catalog: backup.ReadEnds,
 		CanOpen: canOpen, Export: export,
@@ -63,7 +51,7 @@ func tools(env *frame.Env) Tools {
 }
 
 func withWork(env *frame.Env, use func(work string) error) error {
-	return tools(env).WithWork(env.Inventory.State, use)
+	return dataswap.MachineOf(env.Inventory).WithWork(env.Inventory.State, use)
 }
 
 func canOpen(ctx context.Context, url string, full manifest.Manifest) error {

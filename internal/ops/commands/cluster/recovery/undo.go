@@ -15,7 +15,6 @@ import (
 	"theseus/internal/etcd/facts"
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/commands/cluster/frame"
-	"theseus/internal/ops/data/rebuild"
 	dataswap "theseus/internal/ops/data/swap"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/hostdata"
@@ -163,7 +162,7 @@ func installedKey(name string) string { return "installed-" + name }
 // withEvidence is [swap.onHosts] with what it takes to put the old data back.
 func (w swap) withEvidence() dataswap.Swap {
 	s := w.onHosts()
-	s.Members, s.Learners, s.Begun, s.ReadLog = w.Members, w.Standbys, w.swapped(), w.readLog
+	s.Members, s.Learners, s.Begun = w.Members, w.Standbys, w.swapped()
 	s.Installed = map[string]hostdata.Fingerprint{}
 	for _, name := range s.Begun {
 		var installed hostdata.Fingerprint
@@ -172,21 +171,6 @@ func (w swap) withEvidence() dataswap.Swap {
 		}
 	}
 	return s
-}
-
-// readLog is [dataswap.Swap.ReadLog].
-func (w swap) readLog(ctx context.Context, s dataswap.State) (rebuild.Log, error) {
-	one := []site{{Host: s.Host, Progress: s.Progress}}
-	if err := examine(ctx, w.Env, one, everyone); err != nil {
-		return rebuild.Log{}, err
-	}
-	switch read := one[0]; {
-	case read.Data != nil:
-		return read.Data.Log, nil
-	case read.Fault != "":
-		return rebuild.Log{}, fmt.Errorf("%w: %s", dataswap.ErrUnreadable, read.Fault)
-	}
-	return rebuild.Log{}, errors.New("its files keep changing")
 }
 
 // undoStep runs one of the steps of [swap.undoMembers].
