@@ -151,7 +151,7 @@ func gathered(c model.Cluster, target model.Version) plan.Facts {
 		if !c.Serves(i) {
 			v.Offline = offline(m, i)
 		}
-		v.V2Disk = facts.V2Disk{Read: !m.Gone(), Entries: !m.Gone() && m.Applied().HasV2}
+		v.V2Disk = facts.V2Disk{Read: !m.Gone()}
 		f.Members = append(f.Members, v)
 	}
 	return f

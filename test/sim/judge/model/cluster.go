@@ -196,7 +196,7 @@ func (c *Cluster) Rebuild(source int, v Version) bool {
 	}
 	d.Term = c.highestTerm(c.All()) + 1
 	d.Log = d.Log.with(d.Term, func(e *Entry) {
-		e.Version, e.Lowered, e.Voters, e.Announced, e.HasV2 = v, false, c.All(), 0, false
+		e.Version, e.Lowered, e.Voters, e.Announced = v, false, c.All(), 0
 	})
 	d.Commit = d.Log.Last().Index
 	for i := range c.Members {

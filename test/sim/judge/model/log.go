@@ -9,7 +9,7 @@ import (
 // Version is one of three consecutive minor versions of etcd.
 type Version uint8
 
-// The versions. Old, New and Newer behave like etcd 3.5, 3.6 and 3.7.
+// The versions. Old, New and Newer behave like the newest patches of etcd 3.5, 3.6 and 3.7.
 const (
 	Undecided Version = iota // of a cluster that has never had all its members
 	Old
@@ -61,9 +61,6 @@ type Entry struct {
 	Lowered   bool    // a downgrade to Version is enabled
 	Voters    Set
 	Announced Set // the members that have published their client URLs
-	// HasV2 says that an Old member has announced itself, with an entry on which Newer exits. A rise of the cluster
-	// version clears it, which stands for the Raft snapshot that an upgrade forces.
-	HasV2 bool
 }
 
 // Log is a Raft log. Its first entry bootstraps the cluster.

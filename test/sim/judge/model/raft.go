@@ -56,7 +56,7 @@ func (c *Cluster) exit() bool {
 		state := m.Applied()
 		leader, led := c.Leader(state.Cluster)
 		switch {
-		case m.Program.Version < state.Version, m.Program.Version == Newer && state.HasV2:
+		case m.Program.Version < state.Version:
 			m.end(WrongVersion)
 		case !state.Voters.Has(i), led && !c.Members[leader].Applied().Voters.Has(i):
 			m.end(Removed)
@@ -155,7 +155,7 @@ func (c *Cluster) announce() bool {
 		}
 		if leader, _ := c.Leader(m.Applied().Cluster); c.commits(leader) {
 			m.Responds = true
-			c.append(leader, func(e *Entry) { e.Announced, e.HasV2 = e.Announced|Only(i), e.HasV2 || m.Program.Version == Old })
+			c.append(leader, func(e *Entry) { e.Announced |= Only(i) })
 			return true
 		}
 	}
@@ -177,7 +177,7 @@ func (c *Cluster) decideVersion() bool {
 		case state.Lowered && highest == state.Version:
 			c.append(i, func(e *Entry) { e.Lowered = false })
 		case !state.Lowered && lowest > state.Version:
-			c.append(i, func(e *Entry) { e.Version, e.HasV2 = lowest, e.HasV2 && lowest == Old })
+			c.append(i, func(e *Entry) { e.Version = lowest })
 		default:
 			continue
 		}

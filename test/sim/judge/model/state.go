@@ -72,7 +72,7 @@ func (s State) String() string {
 func (s State) Stopped() Cluster {
 	found := func(id ClusterID, voters Set) Log {
 		return Log{{Cluster: id, Term: 1, Voters: voters}}.
-			with(historyTerm, func(e *Entry) { e.Version, e.Announced, e.HasV2 = s.Version, voters, s.Version == Old }).
+			with(historyTerm, func(e *Entry) { e.Version, e.Announced = s.Version, voters }).
 			with(historyTerm, write).with(historyTerm, write).with(historyTerm, write)
 	}
 	disk := func(l Log, v Value) Disk {
