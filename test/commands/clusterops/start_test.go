@@ -43,11 +43,11 @@ func TestStartSpreadsNoChangedValue(t *testing.T) {
 	emptied.Stop()
 
 	refusal := c.Exits(3, "start", "--yes")
-	if emptied.Running() {
-		t.Fatal("the emptied member was started")
+	if emptied.Running() || strings.Contains(refusal.Stdout+refusal.Stderr, "fix:") {
+		t.Fatal("the emptied member was started, or the advice would start it")
 	}
 	advised := regexp.MustCompile(`theseus cluster (abandon|stop|recover)(?: -f \S+)?((?: --[\w-]+| NAME)*)`)
-	for _, command := range advised.FindAllStringSubmatch(regexp.MustCompile(`next:.*`).FindString(refusal.Stdout+refusal.Stderr), -1) {
+	for _, command := range advised.FindAllStringSubmatch(regexp.MustCompile(`next:.*--exact`).FindString(refusal.Stdout+refusal.Stderr), -1) {
 		c.Run(strings.Fields(command[1] + strings.ReplaceAll(command[2], "NAME", "m1") + " --yes")...)
 	}
 	c.Healthy("m1", "m2", "m3")

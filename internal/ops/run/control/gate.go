@@ -79,8 +79,7 @@ func (g *Gate) Start(ctx context.Context, pending []string, start func(group []s
 			err = g.compareSources(ctx, group)
 		}
 		if err != nil {
-			left := strings.Join(slices.Concat(pending, benched), ", ")
-			return errors.Join(append(errs, fmt.Errorf("did not start %s: %w", left, err))...)
+			return errors.Join(append(errs, &HeldError{Members: slices.Concat(pending, benched), cause: err})...)
 		}
 		errs = append(errs, start(group))
 		for i, m := range g.field.Members { // a host may not respond again
@@ -97,6 +96,19 @@ func (g *Gate) Start(ctx context.Context, pending []string, start func(group []s
 func (g *Gate) StartEach(ctx context.Context, pending []string, start func(name string) error) error {
 	return g.Start(ctx, pending, func(group []string) error { return Each(group, start) })
 }
+
+// HeldError names the members that a gate has not let start. No advice should start them.
+type HeldError struct {
+	Members []string
+
+	cause error
+}
+
+func (e *HeldError) Error() string {
+	return fmt.Sprintf("did not start %s: %v", strings.Join(e.Members, ", "), e.cause)
+}
+
+func (e *HeldError) Unwrap() error { return e.cause }
 
 // stuckError names a member that keeps a bare quorum from electing the newest log.
 type stuckError string

@@ -21,6 +21,8 @@ type Members struct {
 	File   string // of the inventory, for advice
 	Limits facts.Limits
 	Screen *display.Screen // nil shows nothing
+	// Unfinished says that a failure leaves a run of `theseus cluster`, which advice must first abandon.
+	Unfinished bool
 }
 
 func (m Members) screen() *display.Screen {

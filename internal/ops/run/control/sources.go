@@ -9,6 +9,7 @@ import (
 	"theseus/internal/base/advice"
 	"theseus/internal/etcd/facts"
 	"theseus/internal/ops/judge/election"
+	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/run/health"
@@ -38,10 +39,11 @@ func (g *Gate) compareSources(ctx context.Context, group []string) error {
 	if _, err := check.SameData(ctx, views, func(string) bool { return false }); !errors.Is(err, health.ErrDiffer) {
 		return context.Cause(ctx)
 	}
-	command := func(words ...string) advice.Next { return advice.ClusterCommand(m.File, words...) }
+	first := safety.Judge{File: m.File, Unfinished: m.Unfinished}.Command
 	return verdict.Refuse(
 		advice.Cases(
-			advice.Stepsf("find out which data is right; to keep it, run %s, then %s", command("stop"), command("recover", "--from", "NAME", "--exact")),
-			advice.Whenf("to start the members anyway, run %s", command("start", "--force"))),
+			advice.Stepsf("find out which data is right; to keep it, run %s, then %s", first("stop"),
+				advice.ClusterCommand(m.File, "recover", "--from", "NAME", "--exact")),
+			advice.Whenf("to start the members anyway, run %s", first("start", "--force"))),
 		"the data of %s differs, and a member that is far behind would copy the leader's", strings.Join(sources, ", "))
 }

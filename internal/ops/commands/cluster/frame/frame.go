@@ -150,7 +150,7 @@ func (e *Env) Hosts() survey.Hosts {
 
 // Control stops and starts the members.
 func (e *Env) Control() control.Members {
-	return control.Members{Hosts: e.Hosts(), File: e.File, Limits: e.Limits}
+	return control.Members{Hosts: e.Hosts(), File: e.File, Limits: e.Limits, Unfinished: e.running}
 }
 
 // Judge applies the rules to an observation of the cluster.

@@ -24,6 +24,7 @@ import (
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/output/human"
 	"theseus/internal/ops/output/progress"
+	"theseus/internal/ops/run/control"
 	"theseus/internal/ops/run/display"
 	"theseus/internal/ops/run/health"
 	"theseus/internal/ops/run/journal"
@@ -346,7 +347,8 @@ func (c *call) walk(job Job, run *Run) error {
 	}
 	if err != nil {
 		stop := c.retreat(ctx, job, run, err)
-		c.addFixes(ctx, stop, nil, p)
+		held, _ := errors.AsType[*control.HeldError](err)
+		c.addFixes(ctx, stop, cmp.Or(held, &control.HeldError{}).Members, p)
 		return c.stop(stop)
 	}
 	report := c.reportOfRun(slices.Concat(p.Gaps, run.savedGaps(), run.shortfalls, run.gaps))

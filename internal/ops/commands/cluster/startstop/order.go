@@ -108,7 +108,7 @@ func (j *startJob) resumedGate(run *frame.Run) (*control.Gate, error) {
 
 // startThrough starts a member once a gate lets it.
 func startThrough(ctx context.Context, run *frame.Run, gate *control.Gate, name string) (text string, err error) {
-	gate.Members.Screen = run.Screen
+	gate.Members = run.Control()
 	err = gate.Start(ctx, []string{name}, func(group []string) error {
 		var errs []error
 		for _, member := range group {
