@@ -19,6 +19,13 @@ import (
 
 // launchers searches the host for what starts the member.
 func (s *site) launchers(ctx context.Context) (manual.Launchers, error) {
+	if s.searchOnce != nil {
+		return s.searchOnce()
+	}
+	return s.search(ctx)
+}
+
+func (s *site) search(ctx context.Context) (manual.Launchers, error) {
 	st := s.state
 	if st.Program.Binary == "" {
 		return manual.Launchers{}, nil

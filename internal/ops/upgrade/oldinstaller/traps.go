@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"theseus/internal/base/shellquote"
@@ -23,6 +24,7 @@ import (
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/host/executor"
+	"theseus/internal/ops/host/executor/manual"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/storage/crc32c"
 )
@@ -186,6 +188,8 @@ type site struct {
 	origin executor.Origin // zero unless the member is a container
 
 	protecting bool // the fixes are about to be made
+	// searchOnce is shared by the checks of one call of find, which change nothing.
+	searchOnce func() (manual.Launchers, error)
 }
 
 func (m Member) visit(ctx context.Context, use func(*site) error) error {
@@ -250,6 +254,8 @@ type check func(context.Context) ([]Trap, error)
 
 // find returns the traps of every check that could be made, and the errors of the others.
 func (s *site) find(ctx context.Context, checks ...check) (all []Trap, err error) {
+	s.searchOnce = sync.OnceValues(func() (manual.Launchers, error) { return s.search(ctx) })
+	defer func() { s.searchOnce = nil }()
 	for _, check := range checks {
 		found, failed := check(ctx)
 		err = errors.Join(err, failed)
