@@ -22,7 +22,6 @@ import (
 	"theseus/internal/storage/snap"
 	"theseus/internal/storage/vfs"
 	"theseus/test/harness/cluster"
-	"theseus/test/harness/short"
 	"theseus/test/harness/tier"
 )
 
@@ -42,28 +41,6 @@ type realMember struct {
 	extraArgs []string
 }
 
-// peerBinary returns the path of a real etcd tool, and skips the test when that
-// version has not been built (make peers); THESEUS_PEERS names another folder.
-func peerBinary(t *testing.T, version, tool string) string {
-	t.Helper()
-	short.SkipExternal(t)
-	root := os.Getenv("THESEUS_PEERS")
-	if root == "" {
-		root = filepath.Join("..", "..", "..", "build", "peers")
-	}
-	path, err := filepath.Abs(filepath.Join(root, version, tool))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := os.Stat(path); err != nil {
-		if os.Getenv("THESEUS_REQUIRE_PEERS") != "" {
-			t.Fatalf("real %s %s is required here and absent", tool, version)
-		}
-		t.Skipf("no real %s %s: run make peers", tool, version)
-	}
-	return path
-}
-
 func freeURL(t *testing.T) string {
 	t.Helper()
 	return "http://" + cluster.FreeHost(t) + ":2379"
@@ -73,7 +50,7 @@ func newRealMember(t *testing.T, version string, args ...string) *realMember {
 	t.Helper()
 	m := &realMember{
 		t: t, dir: filepath.Join(t.TempDir(), "data"),
-		binary: peerBinary(t, version, "etcd"), api: "/v3/",
+		binary: cluster.Peer(t, version, "etcd"), api: "/v3/",
 		client: freeURL(t), peer: freeURL(t), extraArgs: args,
 	}
 	if version == "3.3" {

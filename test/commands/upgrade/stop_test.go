@@ -11,6 +11,7 @@ import (
 
 	"theseus/internal/ops/client/ask"
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // streamWait is how long a stopping etcd 3.5 waits for open streams. Without them it stops in 1 s.
@@ -19,6 +20,7 @@ const streamWait = 7 * time.Second
 // Every member's turn comes, so the streams of the canary and of the backup are each at a stopping
 // etcd at least once.
 func TestApply_ownStreamsDoNotDelayStop(t *testing.T) {
+	tier.Need(t, tier.Long)
 	l := start(t, cluster.Etcd(t, "3.5"), cluster.Theseus(t), nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	run := exec.CommandContext(ctx, l.bin, "backup", "run", "--archive", "dir:"+t.TempDir(), "--cluster", "live",

@@ -11,6 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/test/harness/cluster"
+	"theseus/test/harness/tier"
 )
 
 // gone waits until a key has gone.
@@ -96,6 +97,7 @@ func TestBug22(t *testing.T) {
 
 // TestBug23: each election gave every lease its whole time again, for ever.
 func TestBug23(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	c := start(t, cluster.Options{Size: 3})
 	const ttl = 8

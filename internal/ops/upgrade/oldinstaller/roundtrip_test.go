@@ -152,7 +152,7 @@ func randomLauncher(r *rand.Rand, all []hosttest.Written) executor.Texts {
 // After each swap the script starts the member as it is, and the way back restores every byte.
 func TestAnyRouteThereAndBack(t *testing.T) {
 	sleeper := hosttest.Sleeper(t)
-	seeds := uint64(2)
+	seeds := uint64(1)
 	if tier.Runs(tier.Long) {
 		seeds = 8
 	}
