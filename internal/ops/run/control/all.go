@@ -86,7 +86,7 @@ func (m Members) WithLog(name string, err error) error {
 // watch returns a function that fails once a member has exited, or is in a crash loop. A host that does not respond
 // says nothing about its member.
 func (m Members) watch(name string) func(context.Context) error {
-	x, _ := m.Hosts.Open(name) // Alive reports a host that it lacks
+	x, _ := m.Hosts.Open(name) // one that cannot be opened counts as silent
 	starts := map[string]bool{}
 	return func(ctx context.Context) error {
 		if _, err := health.Alive(ctx, x, name, starts); errors.As(err, new(*executor.StartError)) {
